@@ -155,10 +155,6 @@ finetune:
   # lora: { r: 16, lora_alpha: 32.0,
   #         target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj] }
 
-# Captions are subsampled by the frequency of their noun phrases. This extracts the phrases.
-noun_phrases: builtin             # or a spaCy process:
-# noun_phrases: { spacy: "python3 noun_phrases.py" }
-
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
 # augmentor.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first four, {image}
 # marks the image's position. Put static text first: it is served from the prefix cache.

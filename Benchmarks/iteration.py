@@ -113,7 +113,7 @@ def write_settings(chosen, folder):
 
 def run_comd(comd, settings, run):
     """Runs comd through the first augmentation, and returns the seconds of each phase."""
-    command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
+    command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1", "--verbose"]
     started = time.time()
     process = subprocess.Popen(
         command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True

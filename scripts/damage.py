@@ -148,6 +148,7 @@ class DamagedRun(launcher.Run):
             prefix = ["setpriv", "--bounding-set", rights, "--inh-caps", rights]
         # Relative paths, so that the folder's name in a message cannot count as naming the damage.
         arguments = ["--config", "cluster.yaml", "--dir", "run", "--workers", 1, "--threads", 1]
+        arguments.append("--verbose")
         process = self.start(launcher.COORDINATOR, self.comd, "run", *arguments, prefix=prefix)
         resource.prlimit(process.pid, resource.RLIMIT_DATA, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
         return process

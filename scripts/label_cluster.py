@@ -45,7 +45,7 @@ def cpu_seconds(process):
 def label(run, network, images, count, workers):
     """Returns the output, and the coordinator's CPU milliseconds for an image."""
     run.init(workers, network.address(0))
-    options = ["--iterations", 1, "--agreement", 0.8, "--cluster", run.config]
+    options = ["--iterations", 1, "--agreement", 0.8, "--cluster", run.config, "--verbose"]
     words = [*command(run.comd, images, run.folder / "out.jsonl"), *options]
     coordinator = run.start(launcher.COORDINATOR, *words, prefix=network.inside(0))
     draw, lines, marks = random.Random(1), run.folder / "out.run/label/student.jsonl", []

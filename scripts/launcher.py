@@ -146,7 +146,7 @@ class Run:
     def start_local(self, workers, *flags, **options):
         """Starts `comd run`: a coordinator that starts its own workers."""
         arguments = ["--config", self.config, "--dir", self.dir, "--workers", workers, *flags]
-        return self.start(COORDINATOR, self.comd, "run", *arguments, **options)
+        return self.start(COORDINATOR, self.comd, "run", *arguments, "--verbose", **options)
 
     def serve(self, model):
         """Starts `comd serve`, and returns its URL."""

@@ -132,7 +132,7 @@ class Task(classifier.Task):
         import transformers
         from PIL import Image
 
-        student, card = self.folder / "student", {"pad": lambda image: image}
+        student, card = self.folder / "student", {"prepare": lambda image: image}
         for code in re.findall(r"```python\n(.*?)```", (student / "README.md").read_text(), re.S):
             exec(code, card)
         processor = transformers.AutoProcessor.from_pretrained(student)
@@ -143,7 +143,7 @@ class Task(classifier.Task):
         saved.touch()
         for path in self.paths[len(read_lines(saved)) :]:
             content = [
-                {"type": "image", "image": card["pad"](Image.open(path).convert("RGB"))},
+                {"type": "image", "image": card["prepare"](Image.open(path).convert("RGB"))},
                 {"type": "text", "text": self.definition["prompt"]},
             ]
             inputs = processor.apply_chat_template(
@@ -193,7 +193,7 @@ def main():
         task = Task(name, chosen)
         result = {"task": name, "measure": what}
         if what != "ocr":
-            result |= {"arm": task.arm, "teacher": chosen.teacher or "labels"}
+            result |= {"arm": task.arm, "teacher": pathlib.Path(chosen.teacher or "labels").name}
         if what != "run":
             result["images"] = len(task.paths)
         result |= getattr(task, f"measure_{what}")()

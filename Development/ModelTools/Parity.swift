@@ -65,6 +65,16 @@ extension Model {
     return TrainingInput(images: images, prefix: segments)
   }
 
+  /// For each position that an image takes, whether it holds one of `ImageMarkers`.
+  private func markerMask(of pixels: PixelValues) throws -> [Bool] {
+    var mask: [Bool] = []
+    for run in try arrange(pixels).layout.runs {
+      let isToken = if case .token = run { true } else { false }
+      mask += repeatElement(isToken, count: run.rows)
+    }
+    return mask
+  }
+
   /// The logits of every position.
   /// - Returns: (T, vocabulary), where T includes every feature of an image.
   public func logits(of sample: TrainingInput, on compute: Compute) throws -> FloatBuffer {

@@ -6,7 +6,7 @@ usage: run.py SCIENCEQA [--comd FILE] [--work DIR] [--requests N] [--questions N
 SCIENCEQA has ScienceQA's test questions in LLaVA's format, as test*.jsonl, and their images: lines
 like {"id": "5", "question": "<image>\\nWhich …?\\nA. …\\nB. …", "answer": "B", "image": "5.jpg"}.
 They are split by seed into test questions and a pool, so this is not the published split.
---requests is a limit: the paper's arm reserves enough to judge every answer, and uses far fewer.
+--requests is a limit: the paper's arm may use fewer, if few instructions are difficult.
 No arm sees a reference answer. Rerun an interrupted command to resume it.
 """
 
@@ -24,7 +24,8 @@ MODELS = {
     "teacher": "HuggingFaceTB/SmolVLM-500M-Instruct",
     "untrained": "HuggingFaceTB/SmolVLM-256M-Instruct",
 }
-# The `method` of each arm. The paper samples at 0.5, and does not test its judge.
+# The `method` of each arm. The paper samples at 0.5, and does not test its judge. So small a judge
+# gives all answers about the same score, and then nothing is difficult: it compares them instead.
 ARMS = {
     "plain": {"iterations": 1, "temperature": 0},
     "margin": {
@@ -33,7 +34,7 @@ ARMS = {
         "selection": "margin",
         "candidates_per_answer": 3,
     },
-    "paper": {"iterations": 2, "preset": "paper", "check_judge": False},
+    "paper": {"iterations": 2, "preset": "paper", "check_judge": False, "scores": "preference"},
 }
 NORMAL = statistics.NormalDist().inv_cdf(0.975)
 
@@ -105,6 +106,19 @@ def correct(model, name, test, chosen):
     return [letters[record["id"]] == record["answer"] for record in test]
 
 
+def requests(run):
+    """What the requests of a finished run were for."""
+    iterations = json.loads((run / "report.json").read_text())["iterations"]
+    assessed = sum(one.get("assessment", {}).get("instructions", 0) for one in iterations)
+    counts = {
+        "answers": iterations[-1]["pools"]["cache"],
+        "judgments": 2 * assessed if "scores" in ARMS[run.name] else 0,
+        "new instructions": sum(one.get("augmentation", {}).get("asked", 0) for one in iterations),
+    }
+    parts = ", ".join(f"{count} for {what}" for what, count in counts.items() if count)
+    return f"{run.name}: {sum(counts.values())} requests ({parts})"
+
+
 def cell(right, baseline):
     """The accuracy, and its paired difference from the baseline with a 95 % interval."""
     text = f"{100 * statistics.mean(right):.1f}"
@@ -167,6 +181,7 @@ def main():
         results[arm] = correct(work / arm / "student", arm, test, chosen)
     arms = {arm: results[arm] for arm in ARMS}
     print(table(results, test, "untrained"), table(arms, test, "plain"), sep="\n")
+    print(*(requests(work / arm) for arm in ARMS), sep="\n")
 
 
 if __name__ == "__main__":

@@ -83,14 +83,9 @@ extension ProgressUpdate {
   fileprivate init(_ status: StatusReport) {
     if let step = status.preparing {
       self.init(step)
-    } else if let training = status.training {
-      self.init(
-        phase: status.phase, unit: "steps", completed: training.steps, total: training.stepsTotal)
     } else {
-      let (jobs, ended) = (status.jobs, status.jobs.done + status.jobs.quarantined)
-      self.init(
-        phase: status.phase, unit: "jobs", completed: ended,
-        total: ended + jobs.leased + jobs.waiting)
+      let shown = status.progress
+      self.init(phase: shown.title, unit: shown.unit, completed: shown.done, total: shown.total)
     }
   }
 }

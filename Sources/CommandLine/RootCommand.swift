@@ -7,13 +7,16 @@ import Foundation
 package struct RootCommand: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "comd",
-    abstract: "Competitive distillation of vision-language models (VLMs), on one machine or many.",
+    abstract: "Distill a large vision-language model (VLM) into a small, fast one for your task.",
     discussion: """
-      A small student is fine-tuned on a large teacher's answers to instructions about images. A \
-      judge compares both models' answers, new instructions are generated from those that the \
-      student finds difficult, and the loop repeats.
+      Train a student for one task, and learn whether you can trust it:
+        comd run --teacher URL --images photos --prompt "Material?" --choices glass,paper
 
-      Example:
+      Label a folder at a certified agreement with the teacher, for few requests:
+        comd label --teacher URL --images photos --prompt "Material?" --choices glass,paper \\
+          --out labels.jsonl
+
+      Run competitive distillation, with a judge and an augmentor, on one machine or many:
         comd init --dir cluster --workers 2
         comd run --config cluster/cluster.yaml --dir runs/first --workers 2
 

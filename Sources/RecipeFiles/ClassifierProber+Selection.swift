@@ -86,7 +86,7 @@ extension ClassifierProber {
       left: min(outlook.answers ?? .max, io.task.maxTeacherRequests - paid))
     let total = known + forecast
     let cost = outlook.cost.map { String(format: ", which cost %.2f", $0 * Double(total)) } ?? ""
-    preparation.log.info(
+    preparation.log.notice(
       """
       forecast after \(known) answers: \(total) in all for \(split.images) images\(cost); fewer if \
       the student improves

@@ -191,7 +191,7 @@ struct ClassifierProber: Prober {
     jobs.images = Set(zip(images, addresses).filter { !known.contains($1) }.map(\.0)).sorted()
     if jobs.images.isEmpty { return }
     let name = name(jobs.encoder, extractor.config)
-    preparation.log.info("\(name): computing the features of \(jobs.images.count) images")
+    preparation.log.notice("\(name): computing the features of \(jobs.images.count) images")
     throw MissingFeatures(jobs: jobs)
   }
 
@@ -241,7 +241,7 @@ struct ClassifierProber: Prober {
       String(format: "%.1f %% with ", 100 * $0.agreement)
         + "\(extractor.config.featureLayers[$0.levels.upperBound])"
     }
-    preparation.log.info(
+    preparation.log.notice(
       """
       \(name(encoder, extractor.config)): on \(count) images, cross-validated agreement is \
       \(scores.joined(separator: ", ")) layers
@@ -288,7 +288,7 @@ struct ClassifierProber: Prober {
       StoredFeatures(
         extractor: extractor.jobs.model, count: extractor.jobs.count,
         offset: probe.columns.lowerBound))
-    preparation.log.info("the student is \(name(trial.encoder, config))")
+    preparation.log.notice("the student is \(name(trial.encoder, config))")
     return .fitted(model, examples.map { sample(of: $0.image, $0.classes) })
   }
 

@@ -92,7 +92,7 @@ extension Preparation {
       throw PreparationError.noInstructions(file: file, first: skipped.records.first)
     }
     if !held.isEmpty {
-      log.info("validation set: \(held.count) more instructions, evaluated every iteration")
+      log.notice("validation set: \(held.count) more instructions, evaluated every iteration")
     }
     tell(of: pool)
     return ImportedPool(
@@ -104,12 +104,12 @@ extension Preparation {
     if shown == 0 {
       log.warning("none of the \(pool.count) instructions has an image")
     } else {
-      log.info("\(pool.count) instructions, \(shown) of them with an image")
+      log.notice("\(pool.count) instructions, \(shown) of them with an image")
     }
     if settings.reading.instructionsPerImage != nil,
       (try? store.fact(Fact.firstInstructions)) == nil
     {
-      log.info(
+      log.notice(
         """
         using the existing \(settings.data.instructions), which is about \
         \(Set(pool.flatMap(\.images)).count) training images; delete it to generate instructions \
@@ -118,7 +118,7 @@ extension Preparation {
     }
     let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
     if followUps > 0 {
-      log.info(
+      log.notice(
         """
         \(followUps) instructions are asked with their earlier turns as context; \
         `method.turns: split` asks them alone
@@ -127,13 +127,13 @@ extension Preparation {
     let references = pool.count { $0.reference != nil }
     if settings.answers == .references {
       log.log(
-        level: references == 0 ? .warning : .info,
+        level: references == 0 ? .warning : .notice,
         """
         \(references) instructions have a reference answer to train on; the teacher answers the \
         other \(pool.count - references)
         """)
     } else if references > 0 {
-      log.info(
+      log.notice(
         """
         \(references) instructions have a reference answer; `method.answers: references` trains \
         on it instead of the teacher's

@@ -90,34 +90,66 @@ extension TaskResults {
 
           comd predict THIS_FOLDER photos --out answers.jsonl
           comd serve THIS_FOLDER
-      \(encoder.map { classifierUse(side: $0.2) } ?? task.paddedTiles.map(paddingUse) ?? "")
+      \(encoder.map { classifierUse(side: $0.2) } ?? preparationUse)
       """
   }
 
-  private func paddingUse(tiles: Int) -> String {
+  /// The code for what `transformers`' image processor cannot express.
+  private var preparationUse: String {
+    guard task.trims || task.paddedTiles != nil else { return "" }
+    let steps = [task.trims ? trimming : nil, task.paddedTiles.map(padding)].compactMap(\.self)
+    return """
+
+      comd \(task.trims ? task.paddedTiles == nil ? "trims" : "trims and pads" : "pads") this \
+      student's images, as in training. `transformers` and other servers do not: there, pass each \
+      image through this function first.
+
+      ```python
+      import numpy
+      from PIL import Image, ImageOps
+
+      def prepare(image):
+          image = ImageOps.exif_transpose(image).convert("RGBA")
+          white = Image.new("RGBA", image.size, "white")
+          image = Image.alpha_composite(white, image).convert("RGB")
+      \(steps.joined(separator: "\n"))
+          return image
+      ```
+
+      """
+  }
+
+  /// `Image.trimmed`.
+  private var trimming: String {
     """
+        # Remove blank margins, if they are at least half of the image.
+        pixels, spans = numpy.asarray(image, dtype="int16"), []
+        median = numpy.quantile(pixels, 0.5, axis=(0, 1), method="lower")
+        ink = (abs(pixels - median) > 32).any(axis=2)
+        for sums in (ink.sum(0).cumsum(), ink.sum(1).cumsum()):
+            specks = sums[-1] // 200
+            start, end = (sums <= specks).sum(), (sums < sums[-1] - specks).sum() + 1
+            border = max((end - start) // 16, len(sums) // 32)
+            spans.append((max(0, start - border), min(len(sums), end + border)))
+        (left, right), (top, bottom) = spans
+        if ink.any() and 2 * (right - left) * (bottom - top) <= ink.size:
+            image = image.crop((left, top, right, bottom))
+    """
+  }
 
-    This student was trained on padded images, which `transformers` and other servers would \
-    stretch. comd pads them by itself. Elsewhere, pass each image through this function first:
-
-    ```python
-    from PIL import Image, ImageOps, ImageStat
-
-    def pad(image, tiles=\(tiles)):
-        image = ImageOps.exif_transpose(image).convert("RGBA")
-        image = Image.alpha_composite(Image.new("RGBA", image.size, "white"), image).convert("RGB")
-        longest, limit = max(image.size), \(ImageProcessor.paddedSideMax)
+  /// `ImageProcessor.padded`.
+  private func padding(tiles: Int) -> String {
+    """
+        # Pad with the mean color, to whole tiles.
+        longest, limit, tiles = max(image.size), \(ImageProcessor.paddedSideMax), \(tiles)
         if longest > limit:
             image = image.resize([max(1, side * limit // longest) for side in image.size])
         cell = -(-max(image.size) // tiles)
         short = -(-min(image.size) // cell) * cell
         size = (tiles * cell, short) if image.width >= image.height else (short, tiles * cell)
-        color = tuple(int(mean) for mean in ImageStat.Stat(image).mean)
-        padded = Image.new("RGB", size, color)
+        padded = Image.new("RGB", size, tuple(map(int, numpy.asarray(image).mean(axis=(0, 1)))))
         padded.paste(image, ((size[0] - image.width) // 2, (size[1] - image.height) // 2))
-        return padded
-    ```
-
+        image = padded
     """
   }
 

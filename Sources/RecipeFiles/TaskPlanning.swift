@@ -146,7 +146,7 @@ extension Preparation {
     var (problems, sides) = ([DataProblem.Kind](), [Int]())
     let wasted = try store.requestsWasted(
       before: Digest(of: prompt.request(about: teacher, to: teacher)))
-    if wasted > 0 { log.info("earlier previews have used \(wasted) of the teacher's requests") }
+    if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
     var names = Set<String>()
     for name in listed where !names.insert(name).inserted {
       let reason =
@@ -294,7 +294,7 @@ extension Preparation {
       split.training.count { $0.label != nil },
       split.evaluation.count { $0.label?.isHuman == true },
     ]
-    log.info(
+    log.notice(
       """
       \(training) images for training\(steps > 0 ? " (\(bound)\(steps) steps)" : ""), \
       \(validation) for validation\
@@ -304,28 +304,28 @@ extension Preparation {
     if let distillation = settings.encoderDistillation {
       let images = min(training + split.unused, distillation.maxImages)
       let arguments = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images)
-      log.info(
+      log.notice(
         """
         first, pretraining distills the vision encoder on \(images) images \
         (\(arguments.steps(samples: images)) steps), without requests
         """)
     }
     if !task.labels.isEmpty {
-      log.info("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
+      log.notice("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
     }
     // The student of `comd label` may be weak: the certificate makes up for it.
     if task.agreement != nil { return }
     let later = (split.perIteration ?? 0) * (settings.method.iterations - 1)
     if later == 0, settings.method.iterations > 1 {
-      log.info("there are no images to select from, so the run has only one iteration")
+      log.notice("there are no images to select from, so the run has only one iteration")
     }
     if split.unused > later {
-      log.info("\(split.unused - later) more images are not used: see --max-teacher-requests")
+      log.notice("\(split.unused - later) more images are not used: see --max-teacher-requests")
     }
     if let previous {
       let kept = Set(previous.validation.map(\.digest)).intersection(split.validation.map(\.digest))
       log.log(
-        level: kept.count < previous.validation.count ? .warning : .info,
+        level: kept.count < previous.validation.count ? .warning : .notice,
         "\(kept.count) of the earlier run's \(previous.validation.count) validation images are kept"
       )
       let labels = [previous, split].map { split in

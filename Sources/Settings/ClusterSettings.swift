@@ -46,7 +46,6 @@ public struct ClusterSettings: Hashable, Sendable {
   /// Whether the adapters of `finetune` are a task's default, which a small student does without.
   public var usesDefaultLoRA = false
   public var minSteps = MinSteps()
-  public var nounPhrases: NounPhraseSource
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
   public var timing: TimingSettings
@@ -66,7 +65,6 @@ public struct ClusterSettings: Hashable, Sendable {
     maxTokens = TokenLimits()
     pretrain = Self.pretrainDefault(seed: method.seed)
     finetune = Self.finetuneDefault(seed: method.seed)
-    nounPhrases = .builtin
     prompts = nil
     timing = TimingSettings()
     self.evaluate = evaluate
@@ -307,14 +305,6 @@ public struct TokenLimits: Hashable, Sendable {
   public var judge = 256
   public var instruction = 128
   public init() {}
-}
-
-/// The noun phrase extractor for captions (section 3.2).
-public enum NounPhraseSource: Hashable, Sendable {
-  /// The built-in rule-based extractor.
-  case builtin
-  /// A process that reads one caption per line and prints its phrases as a JSON array.
-  case spacy(command: String)
 }
 
 /// A set of labeled questions, evaluated after pretraining and after every iteration.

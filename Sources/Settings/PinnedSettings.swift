@@ -62,8 +62,6 @@ extension ClusterSettings {
     pin("pretrain", [("max_images", encoderDistillation?.maxImages)])
     // The commands themselves may change, so that a broken one can be fixed.
     pin("engine", [("serve", engine?.serve != nil), ("train", engine?.train != nil)])
-    values["noun_phrases"] =
-      if case .spacy(let command) = nounPhrases { command } else { "builtin" }
     values["prompts"] = prompts.map(name) ?? "none"
     values["evaluate"] = list(
       evaluate.map { "\($0.name.rawValue) \($0.limit ?? 0) \($0.temperature) \(name($0.path))" })

@@ -53,7 +53,6 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   }
   settings.minSteps = minSteps
   if isTask { refuseInTask(root, "prompts") }
-  settings.nounPhrases = readNounPhrases(root)
   settings.prompts = readPrompts(root, places)
   settings.timing = root.section("timing", readTiming)
   settings.evaluate = root.list("evaluate") { readEvaluation($0, places) }.compactMap(\.self)
@@ -294,20 +293,6 @@ private func readAdapters(_ section: Section) -> LoRAConfig {
     adapters.targets = Set(words.compactMap { AdaptedLayer(rawValue: $0) })
   }
   return adapters
-}
-
-private func readNounPhrases(_ root: Section) -> NounPhraseSource {
-  let key = "noun_phrases"
-  guard let entry = root.entry(key) else { return .builtin }
-  if entry.node.scalar?.string == "builtin" { return .builtin }
-  guard entry.node.mapping != nil else {
-    let allowed = "builtin, or { spacy: COMMAND }"
-    root.note(.badValue(given: entry.node.shortText, allowed: allowed), key, line: entry.line)
-    return .builtin
-  }
-  return root.section(key) { section in
-    section.required("spacy", .text).map { .spacy(command: $0) } ?? .builtin
-  }
 }
 
 private func readPrompts(_ root: Section, _ places: PathResolver) -> String? {

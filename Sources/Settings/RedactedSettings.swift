@@ -16,7 +16,6 @@ extension ClusterSettings {
     if engine?.serve != nil { omitted.append("engine.serve") }
     if engine?.train != nil { omitted.append("engine.train") }
     if filters.command != nil { omitted.append("filters.command") }
-    if case .spacy = nounPhrases { omitted.append("noun_phrases.spacy") }
     let models = ModelRole.allCases.compactMap { role in
       text(of: role, &omitted).map { "  \(role.rawValue): \($0)" }
     }

@@ -15,30 +15,35 @@ public struct TaskSettings: Hashable, Sendable {
     case original
     /// A vision-language model is shrunk to fewer pixels than one tile has, and limited to more.
     case pixels(Int)
-    /// The same, but images are padded instead of stretched: `512:padded`.
-    case padded(Int)
+    /// The same, but images lose their blank margins, are padded instead of stretched, or both:
+    /// `512:trimmed:padded`.
+    case adjusted(Int, trims: Bool, pads: Bool)
 
-    public init(side: Int, pads: Bool) { self = pads ? .padded(side) : .pixels(side) }
+    public init(side: Int, trims: Bool, pads: Bool) {
+      self = trims || pads ? .adjusted(side, trims: trims, pads: pads) : .pixels(side)
+    }
 
     public init?(_ text: String) {
-      let pads = text.hasSuffix(":padded")
-      switch (text, Int(text.dropLast(pads ? ":padded".count : 0))) {
-      case ("auto", _): self = .auto
-      case ("original", _): self = .original
-      case (_, let pixels?) where (1...16_384).contains(pixels):
-        self = Self(side: pixels, pads: pads)
-      default: return nil
+      if let named = [Self.auto, .original].first(where: { $0.description == text }) {
+        self = named
+        return
       }
+      guard let parts = text.wholeMatch(of: /(\d+)(:trimmed)?(:padded)?/), let side = Int(parts.1),
+        (1...16_384).contains(side)
+      else { return nil }
+      self.init(side: side, trims: parts.2 != nil, pads: parts.3 != nil)
     }
 
     public var side: Int? {
       switch self {
       case .auto, .original: nil
-      case .pixels(let pixels), .padded(let pixels): pixels
+      case .pixels(let pixels), .adjusted(let pixels, _, _): pixels
       }
     }
 
-    public var pads: Bool { if case .padded = self { true } else { false } }
+    public var trims: Bool { if case .adjusted(_, true, _) = self { true } else { false } }
+    public var pads: Bool { if case .adjusted(_, _, true) = self { true } else { false } }
+    public var isAdjusted: Bool { trims || pads }
 
     /// As the limit on a teacher's images; nil for none. `auto` is 512 pixels for answers that are
     /// classes, and otherwise 1,024, which reading needs.
@@ -50,8 +55,8 @@ public struct TaskSettings: Hashable, Sendable {
       switch self {
       case .auto: "auto"
       case .original: "original"
-      case .pixels(let pixels): "\(pixels)"
-      case .padded(let pixels): "\(pixels):padded"
+      case .pixels(let pixels), .adjusted(let pixels, _, _):
+        "\(pixels)" + (trims ? ":trimmed" : "") + (pads ? ":padded" : "")
       }
     }
   }
@@ -85,6 +90,8 @@ public struct TaskSettings: Hashable, Sendable {
   public var studentPrecision: Precision?
   /// Set when the models are resolved, if the student pads images: its `paddedTiles`.
   public var paddedTiles: Int?
+  /// Likewise, whether it trims them.
+  public var trims = false
 
   public init(_ definition: ImageTask, schemaFile: String? = nil) {
     (self.definition, self.schemaFile) = (definition, schemaFile)
@@ -177,9 +184,9 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
 
 extension ValueParser<TaskSettings.Resolution> {
   static let resolution = ValueParser(allowed: "auto, original, or a number of pixels") {
-    TaskSettings.Resolution($0).flatMap { $0.pads ? nil : $0 }
+    TaskSettings.Resolution($0).flatMap { $0.isAdjusted ? nil : $0 }
   }
   static let studentResolution = ValueParser(
-    allowed: "auto, original, or a number of pixels, as in 512 or 512:padded"
+    allowed: "auto, original, or a number of pixels, as in 512, 512:padded or 512:trimmed:padded"
   ) { TaskSettings.Resolution($0) }
 }

@@ -149,10 +149,6 @@ extension ClusterSettings {
     \(text(of: finetune))
     \(lines(of: finetune.adapters))
 
-    # Captions are subsampled by the frequency of their noun phrases. This extracts the phrases.
-    noun_phrases: \(nounPhrasesLine)
-    # noun_phrases: { spacy: "python3 noun_phrases.py" }
-
     # A folder of files that override the built-in prompts: judge.txt, preference.txt,
     # augmentor.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first four, {image}
     # marks the image's position. Put static text first: it is served from the prefix cache.
@@ -210,12 +206,5 @@ extension ClusterSettings {
         \(mark)lora: { r: \(shown.rank), lora_alpha: \(shown.alpha),
         \(mark)        target_modules: [\(targets)] }
       """
-  }
-
-  private var nounPhrasesLine: String {
-    switch nounPhrases {
-    case .builtin: "builtin             # or a spaCy process:"
-    case .spacy(let command): "{ spacy: \"\(command)\" }"
-    }
   }
 }

@@ -42,7 +42,7 @@ struct EarlierVersionTests {
       ["export", "--model", TaskTrial.models + "/student", "--out", new],
     ]
     for arguments in commands.map({ $0 + ["--dir", old] }) + [
-      ["replay", old], ["report", "--compare", old, old],
+      ["replay", old],
       ["run", "--config", config, "--dir", new, "--results-from", old],
     ] {
       let process = try ComdProcess(arguments, in: trial.folder.path, log: "info", reaction: nil)

@@ -45,3 +45,13 @@ struct PrintableTextTests {
       logLine("comd: it says x\n12:00:00 info done") == "comd: it says x\n  12:00:00 info done")
   }
 }
+
+@Test("A disagreement between long answers is shown where they differ")
+func excerptsOfLongAnswers() {
+  let start = String(repeating: "a", count: 70)
+  #expect(
+    excerpts(whereDiffering: start + "12.80", start + "13.00").map { $0.suffix(5) } == [
+      "12.80", "13.00",
+    ])
+  #expect(excerpts(whereDiffering: "cat", "car") == ["cat", "car"])
+}

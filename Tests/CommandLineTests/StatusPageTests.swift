@@ -31,9 +31,10 @@ struct StatusPageTests {
   @Test("shows the phase's progress, what it waits for, the workers, and recent events")
   func page() throws {
     let lines = statusPage(try report(workers: 2), rows: .max)
-    #expect(lines[0].hasPrefix("run demo: assessing 1 · 75 jobs done, 25 to go"))
-    let bar = String(repeating: "█", count: 30) + String(repeating: "░", count: 10)
-    #expect(lines[1] == bar + "  75 %")
+    let bar = String(repeating: "█", count: 15) + String(repeating: "░", count: 5)
+    #expect(
+      lines[0]
+        == "run demo: assessing 1  \(bar)  75%  75/100 jobs  2.50 jobs/s  10s left  2 workers")
     #expect(lines.contains("status      20 jobs wait, 5 are with workers"))
     #expect(lines.contains { $0.hasSuffix("3 reassigned, 2 speculated (this phase)") })
     #expect(lines.contains { $0.contains("w2") && $0.contains("1m01s") })
@@ -43,6 +44,37 @@ struct StatusPageTests {
     let liars = statusPage(try report(workers: 2, dropped: 17), rows: .max)
     #expect(liars.contains { $0.hasSuffix("dropped  activity") })
     #expect(liars.contains { $0.hasSuffix(" 17  holds 3 jobs") })
+  }
+
+  @Test("does not count an endpoint as a worker")
+  func endpoint() throws {
+    var status = try report(workers: 3)
+    status.workers[0].isEndpoint = true
+    #expect(status.progressText.hasSuffix("  2 workers"))
+    status.workers.removeLast(2)
+    #expect(status.progressText.hasSuffix("  0 workers  " + status.waitingFor))
+  }
+
+  @Test("has a bar for each epoch if training may stop early, which stays when the epoch ends")
+  func epochs() throws {
+    var (status, bars, start) = (try report(workers: 1), PhaseBars(), ContinuousClock.now)
+    let training = """
+      {"name": "tuning 1", "steps": 30, "stepsTotal": 160, "members": [], "doing": "",
+       "epochSteps": 40}
+      """
+    status.training = try JSONDecoder().decode(
+      StatusReport.Training.self, from: Data(training.utf8))
+    (status.phase, status.etaSeconds) = ("tuning 1", 130)
+    #expect(status.progressText.hasPrefix("fine-tuning 1, epoch 1  "))
+    #expect(status.progressText.hasSuffix("30/40 steps  10s left"))
+    let early = [0, 30].map { bars.update(status, at: start + .seconds($0)) }
+    status.training?.steps = 41
+    let ended = bars.update(status, at: start + .seconds(65))
+    #expect(early == [nil, nil] && ended?.hasSuffix("100%  40/40 steps  in 1m05s") == true)
+    #expect(status.progressText.contains("epoch 2") && status.progressText.contains(" 1/40 "))
+    status.training?.steps = 20
+    let rolledBack = bars.update(status, at: start + .seconds(70))
+    #expect(rolledBack == nil)
   }
 
   @Test("fits its rows, however many workers there are", arguments: [12, 24, 60])

@@ -290,7 +290,7 @@ struct TaskRunTests {
     _ = try await run("c", "--resolution", "32:padded")
     let processor = try ImageProcessor.find(in: trial.folder.path("c/student"))
     #expect(processor?.pads == true && processor?.paddedTiles == 2)
-    #expect(try trial.text("c/student/README.md").contains("def pad(image, tiles=2)"))
+    #expect(try trial.text("c/student/README.md").contains("max(image.size), 4096, 2\n"))
   }
 
   @Test("does not blame the resolution if the images are no larger than the student's input")
@@ -310,10 +310,10 @@ struct TaskRunTests {
     #expect(output.contains("a larger --student") && !output.contains("--resolution"))
   }
 
-  @Test("calls its student slow only if it is, also without a break-even point", arguments: [1, 9])
+  @Test("calls its student slow only if it is, whatever the outcome", arguments: [1, 9])
   func slowStudent(rate: Double) {
     var verdict = Verdict(ImageTask(prompt: "?", answer: .text), [], training: [])
-    verdict.outcome = .goodEnough
+    verdict.outcome = .notGoodEnough
     verdict.teacher = .init(imagesPerSecond: 2, peakBytes: nil, costPerImage: nil, isEndpoint: true)
     verdict.student = verdict.teacher
     verdict.student?.imagesPerSecond = rate

@@ -114,7 +114,6 @@ struct ProblemTests {
       ("finetune: { trainable: language }", "finetune.trainable", "language"),
       ("finetune: { virtual_ranks: 5000 }", "finetune.virtual_ranks", "5000"),
       ("finetune: { trainable: '' }", "finetune.trainable", ""),
-      ("noun_phrases: spacy", "noun_phrases", "spacy"),
       ("timing: { heartbeat: 1 }", "timing.heartbeat", "1"),
       ("timing: { heartbeat: 1x }", "timing.heartbeat", "1x"),
       ("timing: { heartbeat: 0s }", "timing.heartbeat", "0s"),

@@ -78,7 +78,6 @@ struct ReadingTests {
                     weight_decay: 0.1, betas: [0.8, 0.98], adam_epsilon: 1e-6, max_grad_norm: 0,
                     trainable: all, virtual_ranks: 4, save_steps: 7, gradient_checkpointing: true,
                     optimizer_replicas: 1, gradient_dtype: bf16 }
-        noun_phrases: { spacy: "python3 np.py" }
         prompts: ../words
         timing: { heartbeat: 250ms, suspect_after: 500ms, gone_after: 1.5s,
                   lease: 2m, first_step: 1h }
@@ -117,7 +116,6 @@ struct ReadingTests {
     finetune.optimizerReplicas = 1
     finetune.gradientFormat = .bf16
     #expect(settings.finetune == finetune)
-    #expect(settings.nounPhrases == .spacy(command: "python3 np.py"))
     #expect(settings.prompts == "/words")
     #expect(settings.timing.heartbeat == .milliseconds(250))
     #expect(settings.timing.suspectAfter == .milliseconds(500))
@@ -171,7 +169,7 @@ struct ReadingTests {
     for key in [
       "lora", "r", "lora_alpha", "target_modules", "max_instructions", "max_captions", "name",
       "path",
-      "limit", "spacy", "max_invalid_fraction", "encoding", "image_roots",
+      "limit", "max_invalid_fraction", "encoding", "image_roots",
     ] {
       #expect(text.contains("\(key):"), "\(key)")
     }

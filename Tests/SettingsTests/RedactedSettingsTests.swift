@@ -58,7 +58,6 @@ struct RedactedSettingsTests {
                                  deep: { api_key: SECRET } } }
         student: { path: s }
       data: { instructions: i, images: p }
-      noun_phrases: { spacy: "SECRET" }
       engine:
         serve: "HF_TOKEN=SECRET serve {model} --port {port}"
         train: "train {model} {data} {out} SECRET"
@@ -67,8 +66,7 @@ struct RedactedSettingsTests {
     #expect(!shared.contains("SECRET"))
     let first = shared.prefix { $0 != "\n" }
     for name in [
-      "engine.serve", "engine.train", "noun_phrases.spacy", "models.teacher.endpoint",
-      "models.teacher.extra_body",
+      "engine.serve", "engine.train", "models.teacher.endpoint", "models.teacher.extra_body",
     ] {
       #expect(first.contains(name), "\(name)")
     }

@@ -100,7 +100,7 @@ def relay_log(process: subprocess.Popen[bytes], errors: collections.deque[str]) 
     """
     for line in process.stderr or ():
         level, message = parse_log(line.decode(errors="replace"))
-        print(message if level == "info" else f"{level}: {message}", file=sys.stderr)
+        print(message if level in ("info", "notice") else f"{level}: {message}", file=sys.stderr)
         if level in ("error", "critical"):
             errors.append(message)
 

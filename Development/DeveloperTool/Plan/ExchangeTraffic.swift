@@ -19,10 +19,18 @@ extension ExchangeCost {
     (0..<members).map { member in plan.rankOwners.count { $0 == member } }.max() ?? 0
   }
 
-  /// Bytes that a member sends in a step.
+  /// Bytes that a member sends in a step: partial sums to each shard's owner, then the finished sum
+  /// or the new weights of its own shards to all others.
   var sentBytes: Int {
-    let sent = shards.indices.map { bytesOfShard($0) / 4 * gradientFormat.bytes }
-    return plan.traffic(shardBytes: sent).map(\.sentBytes).max() ?? 0
+    var owned = [Int](repeating: 0, count: members)
+    for (shard, owner) in plan.shardOwners.enumerated() {
+      owned[owner] += bytesOfShard(shard) / 4 * gradientFormat.bytes
+    }
+    var sent = owned.map { $0 * (members - 1) }
+    for owner in owned.indices where owned[owner] > 0 {
+      for sum in plan.tree.sent(plan.makers[owner], owner: owner) { sent[sum.from] += owned[owner] }
+    }
+    return sent.max() ?? 0
   }
 
   /// Total traffic above the minimum, as a fraction of it.

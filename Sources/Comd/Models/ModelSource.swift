@@ -113,15 +113,17 @@ package struct ModelSource {
 /// A model with dynamic resolution, limited to images of this many pixels squared: a folder of
 /// links with another image processor. Nil if that limit changes nothing, or the model is a GGUF
 /// file.
-func limitedModel(_ path: String, toSide side: Int, pads: Bool = false) throws -> String? {
+func limitedModel(_ path: String, toSide side: Int, trims: Bool = false, pads: Bool = false)
+  throws -> String?
+{
   guard let processor = try? ImageProcessor.find(in: path) else { return nil }
   var limited = processor.limited(toSide: side) ?? processor
-  limited.pads = limited.pads || pads
+  (limited.trims, limited.pads) = (limited.trims || trims, limited.pads || pads)
   if limited == processor { return nil }
   let kept = try ModelFiles(path).paths.filter { !$0.hasSuffix("processor_config.json") }
   let name = URL(filePath: path).lastPathComponent
   let folder = try linkedFolder(
-    of: kept, named: name, in: "limited-\(side)\(pads ? "-padded" : "")")
+    of: kept, named: name, in: "limited-\(side)\(trims ? "-trimmed" : "")\(pads ? "-padded" : "")")
   // Written only if it differs: its date is a part of the model's identity in a fallback's ledger.
   if (try? ImageProcessor.find(in: folder)) != limited { try limited.save(folder: folder) }
   return folder

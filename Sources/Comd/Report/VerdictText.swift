@@ -225,7 +225,7 @@ extension Verdict {
         : nil
     }
     let notes = notes + [other].compactMap(\.self)
-    guard let teacher, outcome == .goodEnough || outcome == .needsFallback else { return notes }
+    guard let teacher else { return notes }
     let speedup = (student?.imagesPerSecond ?? .infinity) / (teacher.imagesPerSecond ?? 0)
     let slow =
       speedup <= 1
@@ -243,8 +243,9 @@ extension Verdict {
         "The run has paid for itself after the student has answered \(grouped($0)) images, in "
           + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
       }
-    return [payback, slow, shrinking]
-      .compactMap(\.self) + notes
+    // A slow student is not worth improving, so its speed matters whatever the outcome.
+    let isUsable = outcome == .goodEnough || outcome == .needsFallback
+    return [isUsable ? payback : nil, slow, shrinking].compactMap(\.self) + notes
   }
 
   /// - Parameter rowsMax: of more classes, those with the lowest agreement are shown.
@@ -289,7 +290,12 @@ extension Verdict {
     let rows = input?.inputs.map {
       [$0.name + ($0 == chosen ? " (chosen)" : ""), short($0.loss), short($0.gigaflops)]
     }
-    return (["resolutions tried", "loss before fine-tuning", "GFLOP"], rows ?? [])
+    let trimming = input?.trimming?.map {
+      ["\($0.name), on \($0.losses.count) images with blank margins", short($0.loss), "–"]
+    }
+    return (
+      ["resolutions tried", "loss before fine-tuning", "GFLOP"], (trimming ?? []) + (rows ?? [])
+    )
   }
 
   var accuracyTable: Table {
@@ -318,7 +324,9 @@ extension Verdict {
 
   /// The report page has more of them, with their images.
   private var disagreementTable: Table {
-    let rows = disagreements.prefix(3).map { [$0.image, $0.teacher, $0.student].map(shortened) }
+    let rows = disagreements.prefix(3).map {
+      [shortened($0.image)] + excerpts(whereDiffering: $0.teacher, $0.student)
+    }
     return (["most confident disagreements", "teacher", "student"], rows)
   }
 
@@ -346,3 +354,10 @@ extension Verdict {
 
 /// A text that fits into a cell of a table.
 func shortened(_ text: String) -> String { text.count > 60 ? text.prefix(59) + "…" : text }
+
+/// Both texts, shortened so that their first difference is seen.
+func excerpts(whereDiffering a: String, _ b: String) -> [String] {
+  let common = zip(a, b).prefix { $0 == $1 }.count
+  let skipped = common > 45 && max(a.count, b.count) > 60 ? common - 20 : 0
+  return [a, b].map { shortened((skipped > 0 ? "…" : "") + $0.dropFirst(skipped)) }
+}

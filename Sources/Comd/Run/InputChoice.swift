@@ -30,17 +30,16 @@ extension Run {
     let stored = try TaskPreview(
       settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
       log: reporter.serviceLog("coordinator"))
-    let examples: [InputChoice.Example]
+    let (examples, withMargins): ([InputChoice.Example], [InputChoice.Example])
     do {
       defer { stored.close() }
-      examples = try await choice.examples(from: stored)
+      (examples, withMargins) = try await choice.examples(from: stored)
     }
-    let trial = try choice.trial(on: examples, stored.split)
+    let trial = try choice.trial(on: examples, withMargins: withMargins, stored.split)
     var run = self
     run.resultsFrom = nil
     let resolution =
-      trial.chosen.map { TaskSettings.Resolution(side: $0.side, pads: $0.pads) }
-      ?? choice.unmeasured
+      trial.chosen.flatMap { TaskSettings.Resolution($0.name) } ?? choice.unmeasured
     run.settings.task?.resolution = resolution
     let store = try RunStore(folder: folder)
     defer { store.close() }
@@ -74,6 +73,8 @@ private struct InputChoice: Sendable {
 
   /// Three tiles along the longer side cost up to ten times as much as one.
   private static let sidesMax = 3
+  /// The images that are searched for blank margins.
+  private static let searchedMax = 200
 
   /// Nil if the student has no image processor that can be changed.
   init?(_ settings: ClusterSettings, _ reporter: Reporter) throws {
@@ -135,9 +136,26 @@ private struct InputChoice: Sendable {
     return .pixels(sides.last { $0 <= side } ?? sides[0])
   }
 
-  /// The first training images, with their labels or the teacher's answers.
-  func examples(from stored: TaskPreview) async throws -> [Example] {
-    let items = Array(stored.split.training.prefix(InputTrial.images))
+  /// The places of the first training images that trimming changes; none if those are rare.
+  private func placesWithMargins(in stored: TaskPreview) throws -> [Int] {
+    var places: [Int] = []
+    for (place, item) in stored.split.training.prefix(Self.searchedMax).enumerated()
+    where places.count < InputTrial.images {
+      try Task.checkCancellation()
+      let file = stored.image(item)
+      let image = try? Image.decode(file.read(), name: file.name, downTo: 512).image
+      if image?.trimmed() != image { places.append(place) }
+    }
+    return places.count < InputTrial.imagesMin ? [] : places
+  }
+
+  /// The first training images, and the first with blank margins, with their labels or the
+  /// teacher's answers.
+  func examples(from stored: TaskPreview) async throws -> (first: [Example], margins: [Example]) {
+    let first = Array(stored.split.training.indices.prefix(InputTrial.images))
+    let margins = try placesWithMargins(in: stored)
+    let places = Set(first + margins).sorted()
+    let items = places.map { stored.split.training[$0] }
     var answers = items.map(\.label?.text)
     let canAsk = !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil
     if canAsk, answers.contains(nil) {
@@ -154,15 +172,19 @@ private struct InputChoice: Sendable {
         reporter.warning("the teacher cannot be loaded here: \(shortage)")
       }
     }
-    return zip(items, answers).compactMap { item, answer in
-      let image = stored.image(item)
-      guard let answer, let size = Self.size(of: image) else { return nil }
-      return Example(image: image, answer: answer, size: size)
+    var examples: [Int: Example] = [:]
+    for (place, answer) in zip(places, answers) {
+      let image = stored.image(stored.split.training[place])
+      guard let answer, let size = Self.size(of: image) else { continue }
+      examples[place] = Example(image: image, answer: answer, size: size)
     }
+    return (first.compactMap { examples[$0] }, margins.compactMap { examples[$0] })
   }
 
   /// It is empty if there are too few examples.
-  func trial(on examples: [Example], _ split: TaskSplit) throws -> InputTrial {
+  func trial(on examples: [Example], withMargins: [Example], _ split: TaskSplit) throws
+    -> InputTrial
+  {
     var trial = InputTrial()
     guard examples.count >= InputTrial.imagesMin else {
       reporter.warning("too few answers to measure which input the student needs; see --resolution")
@@ -172,6 +194,18 @@ private struct InputChoice: Sendable {
     let model = try Model.load(
       student.path, for: .generation(task.studentPrecision ?? student.precision, on: compute))
     let trainer = Trainer(model: model, trained: .projector, compute: compute)
+    if withMargins.count >= InputTrial.imagesMin {
+      reporter.info("trying \(withMargins.count) images with and without their blank margins")
+      do {
+        trial.trimming = try [false, true].map {
+          try measure(side: sides[0], trims: $0, pads: false, on: withMargins, trainer)
+        }
+      } catch InputError.tooLong {
+        return trial
+      }
+    }
+    let trims = trial.needsTrimming
+    let examples = trims ? try examples.map(withTrimmedSize) : examples
     let sizes = examples.map(\.size)
     let longest =
       sizes.map { max($0.width, $0.height) }.sorted().dropLast(sizes.count / 10).last ?? 0
@@ -183,7 +217,8 @@ private struct InputChoice: Sendable {
       }
       for pads in isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
         do {
-          trial.inputs.append(try measure(side: side, pads: pads, on: examples, trainer))
+          trial.inputs.append(
+            try measure(side: side, trims: trims, pads: pads, on: examples, trainer))
         } catch InputError.tooLong {
           return trial
         }
@@ -195,7 +230,9 @@ private struct InputChoice: Sendable {
     else { return trial }
     var half =
       try longest <= chosen.side / 2
-      ? chosen : measure(side: chosen.side, pads: chosen.pads, halves: true, on: examples, trainer)
+      ? chosen
+      : measure(
+        side: chosen.side, trims: trims, pads: chosen.pads, halves: true, on: examples, trainer)
     guard half.isAsGood(as: chosen) else { return trial }
     let shrunk = ModelOutline(
       .visionLanguage(config), processor.oneTile(of: chosen.side / 2, insteadOf: chosen.side))
@@ -211,6 +248,13 @@ private struct InputChoice: Sendable {
     return trial
   }
 
+  private func withTrimmedSize(_ example: Example) throws -> Example {
+    let image = try Image.decode(example.image.read(), name: example.image.name).trimmed()
+    return Example(
+      image: example.image, answer: example.answer,
+      size: .init(height: image.height, width: image.width))
+  }
+
   private func gigaflops(of model: ModelOutline, _ examples: [Example]) -> Double {
     examples.reduce(0) { $0 + model.cost(of: $1.size).forward(tokens: $1.shape.tokens) } / 1e9
       / Double(examples.count)
@@ -218,15 +262,18 @@ private struct InputChoice: Sendable {
 
   /// - Parameter halves: first reduces an image to what a shrunk student would see of it.
   private func measure(
-    side: Int, pads: Bool, halves: Bool = false, on examples: [Example], _ trainer: Trainer
+    side: Int, trims: Bool, pads: Bool, halves: Bool = false, on examples: [Example],
+    _ trainer: Trainer
   ) throws -> InputTrial.Input {
     let (processor, encoder) = (processor(side: side, pads: pads), try PromptEncoder(trainer.model))
-    let name = "--resolution \(TaskSettings.Resolution(side: halves ? side / 2 : side, pads: pads))"
+    let shown = TaskSettings.Resolution(side: halves ? side / 2 : side, trims: trims, pads: pads)
+    let name = "--resolution \(shown)"
     let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
     let losses = try examples.enumerated().map { number, example in
       try Task.checkCancellation()
-      defer { progress.update(number + 1) }
+      progress.update(number)
       var image = try Image.decode(example.image.read(), name: example.image.name)
+      if trims { image = image.trimmed() }
       if halves {
         image = processor.padded(image)
         image = image.resized(
@@ -245,9 +292,10 @@ private struct InputChoice: Sendable {
       return loss.isFinite ? loss : 0
     }
     progress.finish(examples.count)
-    let input = InputTrial.Input(
+    var input = InputTrial.Input(
       side: side, pads: pads,
       gigaflops: gigaflops(of: ModelOutline(outline.config, processor), examples), losses: losses)
+    if trims { input.trims = true }
     reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
     return input
   }

@@ -98,8 +98,8 @@ extension ClusterSettings {
   private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws
     -> Precision?
   {
-    if task?.resolution.pads == true {
-      throw ComdError.invalidInput("--resolution: a classifier does not pad images")
+    if task?.resolution.isAdjusted == true {
+      throw ComdError.invalidInput("--resolution: a classifier neither pads nor trims images")
     }
     var encoders: [ClassifierSettings.Encoder] = []
     for var encoder in classifier?.encoders ?? [] {

@@ -252,7 +252,7 @@ extension RunOptions {
     if prompt == nil, !labels.isEmpty || grouping != nil || !calibrates {
       throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
     }
-    if prompt == nil, resolution?.pads == true {
+    if prompt == nil, resolution?.isAdjusted == true {
       throw ComdError.invalidInput("--resolution \(resolution ?? .auto) needs --prompt")
     }
     if prompt == nil, !teacher.isEndpoint, teacher.resolution != nil {

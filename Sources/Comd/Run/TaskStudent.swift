@@ -66,9 +66,11 @@ extension ClusterSettings {
       task?.resolution = TaskSettings.Resolution(chosen) ?? .auto
     }
     let (outline, pads) = (try ModelOutline(original.path), task?.resolution.pads == true)
+    let trims = task?.resolution.trims == true
     defer {
       let processor = try? ModelOutline(models.student.path).imageProcessor
       task?.paddedTiles = processor?.pads == true ? processor?.paddedTiles : nil
+      task?.trims = processor?.trims == true
     }
     guard outline.vlm != nil, let pixels = task?.resolution.side else { return }
     let limited = outline.imageProcessor?.limited(toSide: pixels)
@@ -81,7 +83,7 @@ extension ClusterSettings {
       (try? ImageProcessor.find(in: original.path)) != nil
     {
       models.student.path =
-        try limitedModel(original.path, toSide: pixels, pads: pads) ?? original.path
+        try limitedModel(original.path, toSide: pixels, trims: trims, pads: pads) ?? original.path
       return
     }
     let distills =
@@ -113,6 +115,7 @@ extension ClusterSettings {
         reporter.info("the student sees one tile of \(pixels) pixels; see --resolution")
         var model = try shrunkModel(original.path, resolution: pixels, reporter)
         if pads { model.imageProcessor?.pads = true }
+        if trims { model.imageProcessor?.trims = true }
         try model.save(folder: shrunk)
       }
       try store.setFact(Self.identityFact, identity)

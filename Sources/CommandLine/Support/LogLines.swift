@@ -1,13 +1,41 @@
 import Comd
+import Executors
 import Foundation
+import Locks
 package import Logging
 
-/// Logs the events of a service to standard error, one per line; `COMD_LOG` sets the level.
-func makeLogger(_ label: String) -> Logger {
-  var logger = Logger(label: label) { LogLines(label: $0) }
-  let level = ProcessInfo.processInfo.environment["COMD_LOG"]
-  logger.logLevel = level.flatMap { Logger.Level(rawValue: $0) } ?? .info
+/// The level that `COMD_LOG` names.
+let chosenLogLevel = ProcessInfo.processInfo.environment["COMD_LOG"]
+  .flatMap { Logger.Level(rawValue: $0) }
+
+/// Logs the events of a service to standard error, one per line.
+///
+/// - Parameter isVerbose: if false, standard error gets only what is at `notice` or above, without
+///   times and incarnations. The file gets everything.
+func makeLogger(_ label: String, file: LogFile? = nil, isVerbose: Bool = true) -> Logger {
+  var logger = Logger(label: label) { LogLines(label: $0, file: file, isVerbose: isVerbose) }
+  logger.logLevel = chosenLogLevel ?? .info
   return logger
+}
+
+/// `coordinator.log` in a run's folder. A line that cannot be written is lost: the run goes on.
+final class LogFile: Sendable {
+  private let state = Mutex<(runFolder: String?, file: FileHandle?)>((nil, nil))
+
+  /// The file is created once the folder is a run's: until then, it may be refused.
+  func begin(in runFolder: String) { state.withLock { $0.runFolder = runFolder } }
+
+  func append(_ message: String, _ level: Logger.Level) {
+    let line = "\(Date.now.formatted(.iso8601)) \(level) \(message)".printableLine + "\n"
+    state.withLock { state in
+      if state.file == nil, let folder = state.runFolder,
+        FileManager.default.fileExists(atPath: folder + "/run.sqlite")
+      {
+        state.file = try? openToAppend(folder + "/coordinator.log", mode: 0o600)
+      }
+      try? state.file?.write(contentsOf: Data(line.utf8))
+    }
+  }
 }
 
 /// A logger for a service that is being benchmarked: warnings and errors only.
@@ -19,6 +47,8 @@ package func makeQuietLogger(_ label: String) -> Logger {
 
 private struct LogLines: LogHandler {
   var label: String
+  var file: LogFile?
+  var isVerbose = true
   var logLevel = Logger.Level.info
   var metadata = Logger.Metadata()
 
@@ -30,6 +60,14 @@ private struct LogLines: LogHandler {
   func log(event: LogEvent) {
     let facts = metadata.merging(event.metadata ?? [:]) { $1 }.mapValues(\.description)
     let message = event.message.description
+    let pairs = facts.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
+    file?.append(message + pairs, event.level)
+    if !isVerbose {
+      if event.level < .notice { return }
+      let plain = message.replacing(/#[0-9a-f]{12,16}\b/, with: "")
+      let level = event.level == .notice ? "" : "\(event.level): "
+      return liveLine.write("comd: \(level)\(plain)".printableLine)
+    }
     if logsJSON {
       let object = LogObject(
         level: event.level.rawValue, label: label, message: message, metadata: facts)
@@ -37,7 +75,6 @@ private struct LogLines: LogHandler {
       return
     }
     let time = Date.now.formatted(.iso8601.time(includingFractionalSeconds: true))
-    let pairs = facts.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
     // Text from a worker must not be able to forge log lines.
     liveLine.write("\(time) \(event.level) \(message)\(pairs)".printableLine)
   }

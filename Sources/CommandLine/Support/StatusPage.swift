@@ -25,7 +25,6 @@ func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [S
 
 private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> [String] {
   var lines = ["run \(status.run): \(status.progressText)"]
-  if let bar = bar(of: status) { lines.append(bar) }
   if let eta = status.runEtaSeconds, eta >= 1 {
     let end = Date().addingTimeInterval(eta).timeIntervalSince1970
     lines.append("ETA         in about \(clock(eta)), at \(timeOfDay(end).prefix(5))")
@@ -58,21 +57,6 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   return lines + ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
 }
 
-/// A progress bar for the current phase.
-private func bar(of status: StatusReport) -> String? {
-  let (done, total): (Int, Int)
-  if let training = status.training {
-    (done, total) = (training.steps, training.stepsTotal)
-  } else {
-    done = status.jobs.done
-    total = done + status.jobs.waiting + status.jobs.leased
-  }
-  guard total > 0 else { return nil }
-  let filled = done * 40 / total
-  return String(repeating: "█", count: filled) + String(repeating: "░", count: 40 - filled)
-    + "  \(done * 100 / total) %"
-}
-
 private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String] {
   if workers.isEmpty { return [] }
   let shown = workers.count <= rows ? workers.count : rows - 1
@@ -82,7 +66,8 @@ private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String
       + (noneDropped ? [] : ["dropped"]),
     workers.prefix(shown).map { worker in
       [
-        worker.name, worker.health, "\(worker.threads)", "\(worker.accepted)",
+        worker.name + (worker.isEndpoint == true ? " (endpoint)" : ""), worker.health,
+        "\(worker.threads)", "\(worker.accepted)",
         clock(worker.busySeconds), clock(worker.silentSeconds),
       ] + (noneDropped ? [] : ["\(worker.dropped)"])
     })

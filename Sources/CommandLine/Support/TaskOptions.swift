@@ -59,7 +59,7 @@ struct EndpointOptions: ParsableArguments {
       "Reduce the teacher's images to this longer side, or `original` (default: 512 for classes, "
         + "otherwise 1024).", valueName: "pixels"),
     transform: {
-      guard let resolution = TaskSettings.Resolution($0), !resolution.pads else {
+      guard let resolution = TaskSettings.Resolution($0), !resolution.isAdjusted else {
         throw ValidationError("It takes auto, original, or a number of pixels.")
       }
       return resolution

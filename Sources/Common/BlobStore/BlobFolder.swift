@@ -204,8 +204,7 @@ public struct BlobFolder: Sendable {
       let target = folder + "/" + file.path
       if !isThere(target) { return true }
       guard try isCopy(target, of: file) else { throw BlobError.taken(path: target) }
-      // comd 1.0 made hard links.
-      return isHardLink(target, to: file.sha256)
+      return false
     }
     for file in missing {
       guard has(file.sha256) else { throw BlobError.missing(file.sha256) }
@@ -226,11 +225,5 @@ public struct BlobFolder: Sendable {
 
   private func isCopy(_ file: String, of original: ModelManifest.File) throws -> Bool {
     try fileSize(file) == original.size && Digest(ofFile: file) == original.sha256
-  }
-
-  private func isHardLink(_ file: String, to blob: Digest) -> Bool {
-    var (one, other) = (stat(), stat())
-    return lstat(file, &one) == 0 && stat(path(blob), &other) == 0
-      && (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
   }
 }

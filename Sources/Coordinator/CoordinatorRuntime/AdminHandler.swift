@@ -212,11 +212,11 @@ struct AdminHandler: Sendable {
     case .perform(.pause):
       try store.setFact(Fact.paused, "true")
       try await loop.handle(.command(.pause))
-      log.info("paused")
+      log.notice("paused")
     case .perform(.resume):
       try store.setFact(Fact.paused, "false")
       try await loop.handle(.command(.resume))
-      log.info("resumed")
+      log.notice("resumed")
     case .perform(.drain(let worker)):
       try await keys.require(worker)
       try await loop.handle(.command(.drain(worker: worker)))

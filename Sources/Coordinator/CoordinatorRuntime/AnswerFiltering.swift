@@ -49,7 +49,7 @@ struct AnswerFiltering {
       }
     }
     guard let command = FilterCommand(settings), !passed.isEmpty else { return passed }
-    log.info("filters.command: checking \(passed.count) answers")
+    log.notice("filters.command: checking \(passed.count) answers")
     let verdicts = try command.verdicts(on: passed, log: log) { files.path(of: $0) ?? $0.hex }
     return zip(passed, verdicts).compactMap { item, verdict in
       if !verdict.keep { skip(item, by: "command", verdict.reason) }

@@ -86,7 +86,7 @@ actor BackgroundTasks {
         try await loop.handle(inputs.score(subject, set: set, iteration: iteration))
         try report.write()
       case .finish(let completion):
-        log.info("the run is over: \(completion)")
+        log.notice("the run is over: \(completion)")
         tellOfChangedFiles(.warning)
         let files = try preparation.io.finish(
           report.write(), of: prepared.input, in: store, isRerun: wasFinished, log: log)

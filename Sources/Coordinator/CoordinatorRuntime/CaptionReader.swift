@@ -46,26 +46,25 @@ struct CaptionReader {
     let limit = settings.data.captionsLimit
     let seed = Seeds(run: settings.method.seed).captionSubset
     let selection = filter.select(seed: seed, limit: limit)
-    log.info(
+    log.notice(
       """
-      noun phrases by \(tool): \(selection.phrases), of which \(selection.phrasesKept) occur in at \
+      noun phrases: \(selection.phrases), of which \(selection.phrasesKept) occur in at \
       least 3 captions
       """)
-    let isForeign = settings.nounPhrases == .builtin && !isEnglish
-    guard selection.isUsable, !isForeign else {
+    guard selection.isUsable, isEnglish else {
       var random = SeededRandom(seed: seed, "all captions")
       let all = Array(0..<selection.captions)
       let taken = limit.map { random.shuffled(all).prefix($0) } ?? all[...]
       let reason =
-        isForeign
-        ? CaptionLanguage.advice(file)
+        !isEnglish
+        ? "the captions in \(file) are not in English, the only language of the noun-phrase filter"
         : "only \(selection.captionsCovered) of \(selection.captions) captions share a noun phrase "
           + "with at least two others"
       log.warning(
         "\(reason): not filtered, \(taken.count) of \(selection.captions) captions selected")
       return Set(taken)
     }
-    log.info(
+    log.notice(
       """
       \(lastPart(of: file)): \(selection.taken.count) of \(selection.captions) captions selected \
       by the noun-phrase filter
@@ -73,34 +72,18 @@ struct CaptionReader {
     return Set(selection.taken)
   }
 
-  private var tool: String {
-    switch settings.nounPhrases {
-    case .builtin: "the built-in chunker"
-    case .spacy(let command): "`\(command)`"
-    }
-  }
-
   /// - Returns: whether the captions are in English.
   private func addPhrases(of file: String, to filter: inout CaptionFilter) throws -> Bool {
-    let extractor = try PhraseExtractor(settings.nounPhrases, keys: settings.keyVariables)
     var language = CaptionLanguage()
-    var batch: [String] = []
-    func flush() throws {
-      for phrases in try extractor.phrases(of: batch) { filter.add(phrases: phrases) }
-      batch = []
-    }
     for result in CaptionFile(file, encoding: settings.reading.encoding) {
       switch result {
       case .success(let record):
         language.add(record.caption)
-        batch.append(record.caption)
-        if batch.count == 256 { try flush() }
+        filter.add(phrases: nounPhrases(in: record.caption))
       case .failure(let problem):
         if !problem.isRecordProblem { throw PreparationError.data(problem) }
       }
     }
-    try flush()
-    try extractor.finish()
     return language.isEnglish
   }
 }

@@ -195,7 +195,7 @@ package actor ClusterLoop: WorkerHost {
   /// - Parameter trouble: nil when the endpoint has recovered.
   func setTrouble(_ trouble: String?, of name: String) {
     troubles[name] = trouble
-    if let trouble { warn(trouble) } else { log.info("\(name) is responding again") }
+    if let trouble { warn(trouble) } else { log.notice("\(name) is responding again") }
   }
 
   func perform(_ command: Command) throws {
@@ -290,7 +290,7 @@ package actor ClusterLoop: WorkerHost {
       return []
     case .note(let note):
       let words = nameFiles("\(note)")
-      log.log(level: note.isWarning ? .warning : .info, "\(words)")
+      log.log(level: level(of: note), "\(words)")
       tell(words)
       if case .membersChanged(let training, _, _, _, _, _) = note {
         try store.record([
@@ -311,6 +311,16 @@ package actor ClusterLoop: WorkerHost {
     case .request(let request):
       requests.yield(request)
       return []
+    }
+  }
+
+  /// By default, `comd run` shows a person what is at `notice` or above.
+  private func level(of note: Note) -> Logger.Level {
+    if note.isWarning { return .warning }
+    return switch note {
+    case .validated, .judgeChecked: .notice
+    case .left(let worker, let why) where why != .goodbye && inProcess[worker] == nil: .notice
+    default: .info
     }
   }
 

@@ -202,7 +202,7 @@ public struct CoordinatorService: Sendable {
   /// allows 90.
   private func saveTraining(_ loop: ClusterLoop) async throws {
     guard await loop.isTrainingBusy else { return }
-    log.info("saving a checkpoint after this training step")
+    log.notice("saving a checkpoint after this training step")
     try await loop.pauseToStop()
     let deadline = ContinuousClock.now + .seconds(80)
     while await loop.isTrainingBusy {
@@ -293,8 +293,6 @@ package enum Fact {
   static let requestPlan = "request_plan"
   /// The questions in use from an evaluation set, by its title.
   static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
-  /// Digest of the blob with the student's `EvaluationCredits`.
-  static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
   /// Digest of the blob with the validation set.
   static let validation = "validation"
   /// Digest of the blob with the digests of the images for new instructions.

@@ -77,7 +77,8 @@ struct FilterCommand {
     try forEachLine(of: output.fileHandleForReading) {
       guard .now - logged >= .seconds(60) else { return }
       logged = .now
-      log.info("filters.command: \(found.count) of \(answers.count) answers checked; still waiting")
+      log.notice(
+        "filters.command: \(found.count) of \(answers.count) answers checked; still waiting")
     } _: { line in
       let place = "line \(found.count + 1) of its output"
       guard let verdict = try? JSONDecoder().decode(Verdict.self, from: line) else {

@@ -54,7 +54,7 @@ struct FirstInstructions: Sendable {
     try rejected.finish(of: decisions.count, atMost: 1, in: folder, log)
     try store.setValue(Fact.firstInstructions, counts)
     try write(decisions, to: path)
-    log.info("saved \(counts.accepted) instructions about \(counts.images) images as \(path)")
+    log.notice("saved \(counts.accepted) instructions about \(counts.images) images as \(path)")
   }
 
   /// Writes a placeholder for each planned instruction, so that a run's inputs can be checked

@@ -73,7 +73,7 @@ actor KeyUpdates {
     try revoked.remove(worker)
     allowList.replace(with: ring.allowList(without: try revoked.names()))
     try await host.perform(.unrevoke(worker: worker))
-    log.info("\(worker) is readmitted")
+    log.notice("\(worker) is readmitted")
   }
 
   /// The state machine has already excluded these workers, and the store has their names.
@@ -96,11 +96,11 @@ actor KeyUpdates {
     for worker in new.revoked.subtracting(before).sorted() { try revoked.add(worker) }
     allowList.replace(with: new.allowList(without: try revoked.names()))
     for worker in new.revoked.subtracting(before).sorted() {
-      log.info("\(worker) is revoked")
+      log.notice("\(worker) is revoked")
       await blobs.revokePeer(worker)
       try await host.perform(.revoke(worker: worker))
     }
-    if !admitted.isEmpty { log.info("new keys: \(admitted.joined(separator: ", "))") }
+    if !admitted.isEmpty { log.notice("new keys: \(admitted.joined(separator: ", "))") }
   }
 
   /// A worker may have connected just before its key was loaded.

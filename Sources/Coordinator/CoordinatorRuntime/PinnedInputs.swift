@@ -47,7 +47,7 @@ extension RunStore {
   /// Imports the results of an earlier run, and what the recipe keeps of it.
   package func inherit(from earlier: String, _ io: any RecipeIO, _ log: Logger) throws {
     let count = try importResults(from: earlier)
-    log.info("imported \(count) results from \(earlier)")
+    log.notice("imported \(count) results from \(earlier)")
     if try phase() == .preparing { try io.inherit(from: earlier, into: self) }
   }
 

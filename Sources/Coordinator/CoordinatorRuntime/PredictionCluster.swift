@@ -72,7 +72,7 @@ package actor PredictionCluster: Backend, WorkerHost {
     let security = ServerSecurity.curve(ring.keys, allowList)
     let control = try MessageServer(endpoint: addresses.control.zeroMQ, security: security)
     let bulk = try MessageServer(endpoint: addresses.bulk.zeroMQ, security: security, limits: .bulk)
-    log.info("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
+    log.notice("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
     (self.store, self.files, self.ring, self.allowList) = (store, files, ring, allowList)
     (self.control, self.bulk, self.log) = (control, bulk, log)
     connections = WorkerConnections(control, log: log)
@@ -190,7 +190,7 @@ package actor PredictionCluster: Backend, WorkerHost {
       case .send(let worker, let message): connections.send(message, to: worker)
       case .note(.invalidMessage(let worker, let invalid)):
         drop("from \(worker): \(invalid)", of: worker.name)
-      case .note(let note): log.log(level: note.isWarning ? .warning : .info, "\(note)")
+      case .note(let note): log.log(level: note.isWarning ? .warning : .notice, "\(note)")
       case .ended(let number, let outcome):
         guard let ended = pending.removeValue(forKey: number) else { continue }
         numbers[ended.address] = nil

@@ -124,7 +124,7 @@ extension Preparation {
     {
       notes.append("an external engine cannot prefill `Answer:`, as VLMEvalKit does for SmolVLM")
     }
-    for note in notes { log.info("\(asked.name): \(note)") }
+    for note in notes { log.notice("\(asked.name): \(note)") }
   }
 
   static let validationTitle = "held-out"

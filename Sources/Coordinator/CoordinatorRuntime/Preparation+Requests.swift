@@ -30,13 +30,13 @@ extension Preparation {
       if input.bootstrap != nil { return nil }
       let (first, later) = divide(requests, among: pool)
       if first.count < pool.count {
-        log.info(
+        log.notice(
           """
           max_teacher_requests does not cover all instructions: the first iteration takes \
           \(first.count) at random
           """)
       } else if later.perIteration == 0, settings.method.iterations > 1 {
-        log.info("max_teacher_requests leaves too few requests for a second iteration")
+        log.notice("max_teacher_requests leaves too few requests for a second iteration")
       }
       (pool, plan) = (Pools(imported: first).cache, later)
     }
@@ -46,7 +46,7 @@ extension Preparation {
       let rule =
         settings.method.selection == .margin
         ? "by margin" : "at random; `selection: margin` lets the student choose"
-      log.info(
+      log.notice(
         """
         each of the \(settings.method.iterations - 1) later iterations selects \
         \(plan.perIteration) more from \(plan.candidates.count) candidates, \(rule)
@@ -108,7 +108,8 @@ extension Preparation {
     let share = left / max(1, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }
-    log.info("max_teacher_requests allows first instructions for \(count) of \(names.count) images")
+    log.notice(
+      "max_teacher_requests allows first instructions for \(count) of \(names.count) images")
     var random = SeededRandom(seed: settings.method.seed, "images within the limit")
     return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
   }

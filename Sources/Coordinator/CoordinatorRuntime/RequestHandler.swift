@@ -85,10 +85,6 @@ struct RequestHandler: Sendable {
           """)
       }
     }
-    if subject == .student {
-      try EvaluationCredits(answers, to: items)
-        .keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
-    }
     return .evaluationScored(
       Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))
   }
@@ -100,18 +96,15 @@ struct RequestHandler: Sendable {
     let scored = try input.recipe.score(
       store.results(of: subject, set: set, iteration: iteration), of: subject, iteration: iteration,
       teacher: store.results(of: .teacher, set: set, iteration: 0))
-    if let note = scored.note { log.info("\(note)") }
+    if let note = scored.note { log.notice("\(note)") }
     if let warning = scored.warning { log.warning("\(warning)") }
     let questions = input.evaluationSets[set]
-    let graded = EvaluationCredits(scored.credits, for: questions.items)
-    let credits = graded.credits.compactMap(\.self)
+    // In the order of the items: early stopping pairs them.
+    let credits = questions.items.indices.compactMap { scored.credits[$0] }
     var score = EvaluationScore(
       subject: subject.rawValue, set: set, iteration: iteration, items: credits.count,
       correct: Int(credits.reduce(0, +).rounded()), categories: [])
-    if subject == .student {
-      try graded.keep(set: questions.name, iteration: iteration, in: store)
-      score.credits = credits.map { UInt8((100 * $0).rounded()) }
-    }
+    if subject == .student { score.credits = credits.map { UInt8((100 * $0).rounded()) } }
     return score
   }
 

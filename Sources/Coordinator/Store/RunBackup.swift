@@ -50,7 +50,7 @@ extension RunStore {
 /// The entries of a run's folder, besides `run.sqlite`, that a backup includes.
 let runFileNames = [
   "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
-  "report.html", "dashboard.json", "student", "students", "tensorboard",
+  "report.html", "dashboard.json", "student", "students", "tensorboard", "coordinator.log",
 ]
 
 /// The entries of a run's folder that belong to running processes.
@@ -62,10 +62,15 @@ let processFileNames = [
 /// Whether a backup includes this file. The folder may also contain the user's own files.
 private func isKept(_ name: String) -> Bool {
   let top = name.prefix { $0 != "/" }
-  // The others are created before the run, by `comd init` or from the options of `comd run`, or
-  // are there for the user to fill in.
-  let others = ["keys", "cluster.yaml", "questions.json", "review.csv"]
-  return ((runFileNames + others).contains { $0 == top } || top.hasPrefix("shrunk-"))
+  // The others are created before the run, by `comd init`, from the options of `comd run` or by the
+  // Python module, or after it, by `comd label` and `comd review`.
+  let others = [
+    "keys", "cluster.yaml", "questions.json", "dataset", "label", "review.csv",
+    "review.json", "review-labels.jsonl",
+  ]
+  return
+    ((runFileNames + others).contains { $0 == top }
+    || ["shrunk-", "schema-"].contains(where: top.hasPrefix))
     && !name.hasPrefix("blobs/uploads") && !name.hasPrefix("blobs/incoming")
     && !name.hasSuffix(".partial")
 }

@@ -19,12 +19,6 @@ public struct CaptionLanguage: Sendable {
   }
 
   public var isEnglish: Bool { other <= english }
-
-  /// The warning for non-English captions, with the remedy.
-  public static func advice(_ file: String) -> String {
-    "the captions in \(file) are not in English, and the built-in filter finds only English noun "
-      + "phrases; set noun_phrases to an extractor for their language (see docs/data.md)"
-  }
 }
 
 /// Articles, prepositions and the like of German, Dutch, Swedish, French, Spanish, Portuguese,

@@ -1,4 +1,4 @@
-/// Extracts the noun phrases of a caption by simple rules, for use without spaCy.
+/// Extracts the noun phrases of an English caption by simple rules.
 ///
 /// A phrase is a maximal run of words that are neither closed-class words (determiners, pronouns,
 /// prepositions, conjunctions, auxiliaries, common adverbs) nor verbs. A determiner begins a new

@@ -37,7 +37,7 @@ public struct ProbeTargets: Sendable {
 ///
 /// Its leave-one-out predictions have a closed form, so each head's regularization, targets and
 /// scale are chosen by cross-validation at the cost of a few matrix inversions. A squared loss also
-/// bounds the pull of a wrong answer. It is at least as accurate as logistic regression:
+/// bounds the pull of a wrong answer. It is about as accurate as logistic regression:
 /// docs/log/classifier.md.
 /// - Source: Dempster et al. 2024, "Prevalidated ridge regression", arXiv 2401.15610.
 public struct LinearProbe: Sendable {

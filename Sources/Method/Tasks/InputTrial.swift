@@ -10,6 +10,8 @@ public struct InputTrial: Codable, Equatable, Sendable {
     /// The longer side in pixels, and whether images are padded instead of stretched.
     public var side: Int
     public var pads: Bool
+    /// Whether blank margins are removed first.
+    public var trims: Bool?
     /// Of a forward pass, for the mean image.
     public var gigaflops: Double
     /// For each image, the cross-entropy of the teacher's whole answer, in nats.
@@ -21,7 +23,9 @@ public struct InputTrial: Codable, Equatable, Sendable {
 
     public var loss: Double { losses.reduce(0, +) / Double(max(1, losses.count)) }
     /// As `--resolution` takes it.
-    public var name: String { "\(side)" + (pads ? ":padded" : "") }
+    public var name: String {
+      "\(side)" + (trims == true ? ":trimmed" : "") + (pads ? ":padded" : "")
+    }
 
     /// Whether its loss exceeds the other's by at most a standard error (Breiman et al. 1984), or
     /// by too little to matter.
@@ -50,12 +54,21 @@ public struct InputTrial: Codable, Equatable, Sendable {
 
   /// In the order in which they were tried; all on the same images.
   public var inputs: [Input] = []
+  /// The smallest side without and with trimming, on images that trimming changes; absent if those
+  /// are rare. It is tried first.
+  public var trimming: [Input]?
   /// A larger side that was not tried, because it costs too much for a default.
   public var nextSide: Int?
   /// Absent unless the answers are as likely at half the resolution.
   public var shrinking: Shrinking?
 
   public init() {}
+
+  /// Only if it helps: other programs do not trim, and a position or a size may be the question.
+  public var needsTrimming: Bool {
+    guard let plain = trimming?.first, let trimmed = trimming?.last else { return false }
+    return !plain.isAsGood(as: trimmed)
+  }
 
   /// The cheapest input that is as good as the best. Of two with the same side, that is the
   /// stretched one, which other programs reproduce.

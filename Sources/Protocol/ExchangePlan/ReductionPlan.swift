@@ -125,27 +125,6 @@ public struct ReductionPlan: Hashable, Sendable {
       return most
     }.max() ?? 0
   }
-
-  /// Bytes that each member sends and receives in one step: partial sums to each shard's owner,
-  /// then the finished sum or the new weights from the owner to all others.
-  ///
-  /// - Parameter shardBytes: (S), the bytes of each shard.
-  public func traffic(shardBytes: [Int]) -> [MemberTraffic] {
-    precondition(shardBytes.count == shardOwners.count, "one size per shard expected")
-    let members = contributions.indices
-    var owned = [Int](repeating: 0, count: members.count)
-    for (owner, bytes) in zip(shardOwners, shardBytes) { owned[owner] += bytes }
-    var traffic = [MemberTraffic](repeating: MemberTraffic(), count: members.count)
-    for owner in members where owned[owner] > 0 {
-      let sums = tree.sent(makers[owner], owner: owner)
-      let others = members.filter { $0 != owner }.map { (from: owner, to: $0) }
-      for (from, to) in sums + others {
-        traffic[from].sentBytes += owned[owner]
-        traffic[to].receivedBytes += owned[owner]
-      }
-    }
-    return traffic
-  }
 }
 
 /// - Parameter shards: the number of shards that each member owns.
@@ -160,12 +139,6 @@ private func excess(
       ? sent : sent + shards[owner] * (tree.sent(makers[owner], owner: owner).count + members - 1)
   }
   return Double(sent) / Double(2 * (members - 1) * all) - 1
-}
-
-public struct MemberTraffic: Hashable, Sendable {
-  public var sentBytes = 0
-  public var receivedBytes = 0
-  public init() {}
 }
 
 /// The elements of shard `shard` if `count` elements are split into `shards` ranges of nearly equal

@@ -35,7 +35,6 @@ final class HeartbeatSender: Sendable {
   private let control: MessageClient
   private let trainingStatus: TrainingStatusBox
   private let activity: Activity
-  private let processor = Mutex(ProcessorShare())
 
   init(control: MessageClient, trainingStatus: TrainingStatusBox, activity: Activity) {
     self.control = control
@@ -80,10 +79,7 @@ final class HeartbeatSender: Sendable {
   /// Errors are ignored: if a heartbeat cannot be sent, there is no connection to keep alive.
   private func beat() {
     let training = trainingStatus.current
-    let isWorking = training != nil || state.withLock { !$0.holding.isEmpty }
-    let slowness = processor.withLock { $0.trouble(ProcessorShare.times()) }
-    let trouble = isWorking ? slowness : nil
-    let activity = [activity.text, trouble ?? ""].filter { !$0.isEmpty }.joined(separator: "; ")
+    let activity = self.activity.text
     let heartbeat = state.withLock { state in
       state.sequence += 1
       return Heartbeat(

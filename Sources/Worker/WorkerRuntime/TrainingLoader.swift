@@ -30,6 +30,7 @@ struct TrainingLoader: Sendable {
       let teacher = try await library.model(digest, for: .generation(precision, on: compute))
       var original = teacher.singleTileProcessor
       original?.pads = student.imageProcessor?.pads == true
+      original?.trims = student.imageProcessor?.trims == true
       let images = try samples.map { sample in
         guard let image = sample.images.first else { throw InputError.empty }
         return EncoderDistiller.Sample(

@@ -145,7 +145,7 @@ struct ModelManifestTests {
     }
   }
 
-  @Test("is materialized as copies, which also replace hard links to blobs")
+  @Test("is materialized as copies, so that an edit does not change the blobs")
   func copies() throws {
     let model = try modelFolder()
     try withFolder { folder in
@@ -153,7 +153,6 @@ struct ModelManifestTests {
       for file in manifest.files { try folder.put(file: model.path(file.path)) }
       let (file, out) = (manifest.files[0], try TemporaryFolder())
       try makeFolder(out.path("old"))
-      try #require(link(folder.path(file.sha256), out.path("old/" + file.path)) == 0)
       for place in [out.path("old"), out.path("new")] {
         try folder.materialize(manifest, at: place)
         try Data("edited".utf8).write(to: URL(filePath: place + "/" + file.path))

@@ -40,6 +40,19 @@ struct RateMeterTests {
     #expect(Self.rate([(0, 0), (1, 350), (60, 380)], stored: 350) == 0.5)
   }
 
+  @Test("forgets a fast endpoint's jobs once only the student's are left")
+  func endpoint() {
+    var meter = RateMeter()
+    let samples: [(Int, Int, Set<ModelRole>)] = [
+      (0, 0, [.teacher, .student]), (2, 90, [.teacher, .student]), (4, 100, [.student]),
+      (24, 102, [.student]),
+    ]
+    for (second, count, roles) in samples {
+      meter.sample(settled: count, computed: count, roles: roles, at: .zero + .seconds(second))
+    }
+    #expect(meter.perSecond == 0.1)
+  }
+
   @Test("is reset when the count is reset")
   func anew() {
     #expect(Self.rate([(0, 0), (10, 100), (20, 0), (30, 10)]) == 1)

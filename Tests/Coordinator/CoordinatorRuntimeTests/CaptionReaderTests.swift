@@ -19,9 +19,9 @@ struct CaptionReaderTests {
     "a red dog", "the red dog", "one red dog", "another red dog", "a green cat",
   ]
 
-  /// The captions that a reader with this noun-phrase source selects and skips, and its log.
+  /// The captions that a reader selects and skips, and its log.
   private func pairs(
-    _ source: NounPhraseSource, captions: [String] = captions
+    captions: [String] = captions
   ) throws -> (taken: [CaptionPair], skipped: [SkippedRecords.Record], said: [String]) {
     let folder = NSTemporaryDirectory() + "captions-\(UUID().uuidString)"
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -36,11 +36,10 @@ struct CaptionReaderTests {
     try JSONEncoder().encode(records).write(to: URL(filePath: folder + "/captions.json"))
     var data = DataSettings(instructions: folder + "/none.json", images: folder + "/images")
     data.captions = folder + "/captions.json"
-    var settings = ClusterSettings(
+    let settings = ClusterSettings(
       models: ModelsSettings(
         teacher: ModelSettings(path: "t", chatTemplate: .plain),
         student: ModelSettings(path: "s", chatTemplate: .plain)), data: data)
-    settings.nounPhrases = source
     let said = SaidLines()
     let recordReader = RecordReader(
       fileDigests: FileDigestCache(
@@ -67,27 +66,15 @@ struct CaptionReaderTests {
 
   @Test("have an existing image and a noun phrase that occurs in at least three captions")
   func builtin() throws {
-    let (taken, skipped, said) = try pairs(.builtin)
+    let (taken, skipped, said) = try pairs()
     #expect(taken == expected([0, 1, 2]))
     #expect(skipped.map(\.record) == [4] && skipped[0].reason.contains("3.png"))
-    #expect(said.contains { $0.contains("the built-in chunker") })
+    #expect(said.contains { $0.contains("of which 1 occur in at least 3 captions") })
     #expect(said.contains { $0.contains("4 of 5 captions selected") })
   }
 
-  @Test("are selected by the external noun-phrase extractor, if one is configured")
-  func process() throws {
-    // The cat's caption shares a phrase with three others; the third dog's phrase is unique.
-    let command = """
-      while read -r line; do case "$line" in
-      one*) echo '["alone"]';; *) echo '["Beast "]';; esac; done
-      """
-    let (taken, _, said) = try pairs(.spacy(command: command))
-    #expect(taken == expected([0, 1, 4]))
-    #expect(said.contains { $0.contains("while read") })
-  }
-
   @Test(
-    "include all captions, with a hint, if they are not in English",
+    "include all captions, with a warning, if they are not in English",
     arguments: [
       [
         "ein roter Hund", "der rote Hund", "ein Hund im Garten", "ein Hund mit einem Ball",
@@ -97,20 +84,15 @@ struct CaptionReaderTests {
       ["一只红色的狗", "一只狗", "狗", "狗在跑", "狗在草地上"],
     ])
   func foreign(captions: [String]) throws {
-    let (taken, _, said) = try pairs(.builtin, captions: captions)
+    let (taken, _, said) = try pairs(captions: captions)
     #expect(taken.count == 4)
-    #expect(said.contains { $0.contains("not in English") && $0.contains("noun_phrases") })
-    let command = "while read -r line; do echo '[\"x\"]'; done"
-    #expect(
-      try !pairs(.spacy(command: command), captions: captions).said.contains {
-        $0.contains("English")
-      })
+    #expect(said.contains { $0.contains("not in English") && $0.contains("not filtered") })
   }
 
   @Test("include all captions, with a warning, if too few share a noun phrase")
   func different() throws {
     let captions = ["ein roter Hund", "zwei blaue Katzen", "nichts als Sand"]
-    let (taken, _, said) = try pairs(.builtin, captions: captions)
+    let (taken, _, said) = try pairs(captions: captions)
     #expect(taken.map(\.caption) == captions)
     #expect(
       said.contains { $0.contains("not filtered") && $0.contains("3 of 3 captions selected") })

@@ -23,6 +23,12 @@ struct BackupTests {
     try FileManager.default.createDirectory(
       atPath: folder + "/workers/w1", withIntermediateDirectories: true)
     try Data("result".utf8).write(to: URL(filePath: folder + "/workers/w1/spool"))
+    try FileManager.default.createDirectory(
+      atPath: folder + "/label", withIntermediateDirectories: true)
+    let paidFor = [
+      "/review.json", "/review-labels.jsonl", "/label/teacher.jsonl", "/schema-1.json",
+    ]
+    for name in paidFor { try Data("{}".utf8).write(to: URL(filePath: folder + name)) }
     // Meanwhile the coordinator holds the lock and the database, with commits in the WAL.
     try RunStore.backup(of: folder, to: target)
     let then = run
@@ -33,6 +39,9 @@ struct BackupTests {
     #expect(try copy.blobs.read(blob) == Array("image".utf8))
     for name in ["/blobs/incoming/half", "/pids.json", "/workers/w1/spool"] {
       #expect(!FileManager.default.fileExists(atPath: target + name), "\(name)")
+    }
+    for name in paidFor {
+      #expect(FileManager.default.fileExists(atPath: target + name), "\(name)")
     }
     var own = then
     for _ in 0..<10 { try copy.commit(own.turn()) }

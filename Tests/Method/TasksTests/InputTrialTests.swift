@@ -31,6 +31,16 @@ struct InputTrialTests {
     #expect(InputTrial().chosen == nil)
   }
 
+  @Test("trims only if that has been tried, and helps")
+  func trimming() {
+    let needs = [3, 0, -3].map { gain in
+      var trimming = InputTrial()
+      trimming.trimming = trial([(512, false, 3 + Double(gain)), (512, false, 3)], seed: 2).inputs
+      return trimming.needsTrimming
+    }
+    #expect(needs == [true, false, false] && !InputTrial().needsTrimming)
+  }
+
   @Test("rarely pays for pixels that do not help, and does not miss a gain of one nat")
   func simulated() {
     func larger(_ gain: Double) -> Int {

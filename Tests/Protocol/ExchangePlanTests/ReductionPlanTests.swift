@@ -37,24 +37,16 @@ struct ReductionPlanTests {
       }
     }
     let length = leaves[0].count
-    let sizes = shards.indices.map {
-      shardRange($0, of: length, shards: shards.count).count
-    }
     var random = SeededRandom(seed: UInt64(ranks.count), "messages")
-    var sent = 0
-    let sums = shards.indices.flatMap { shard -> [Float] in
+    return shards.indices.flatMap { shard -> [Float] in
       let range = shardRange(shard, of: length, shards: shards.count)
       let (wholes, messages) = sumByMessages(
         partials.mapValues { Array($0[range]) }, plan.tree, plan.makers[shards[shard]],
         owner: shards[shard], members: members, copies: false, &random)
       #expect(wholes.count == 1)
-      sent += (messages + members - 1) * sizes[shard]
+      #expect(plan.tree.sent(plan.makers[shards[shard]], owner: shards[shard]).count == messages)
       return wholes.first ?? []
     }
-    let traffic = plan.traffic(shardBytes: sizes)
-    #expect(traffic.reduce(0) { $0 + $1.sentBytes } == sent)
-    #expect(traffic.reduce(0) { $0 + $1.receivedBytes } == sent)
-    return sums
   }
 
   private func run(
@@ -122,9 +114,12 @@ struct ReductionPlanTests {
     let plan = ReductionPlan(
       rankOwners: evenly(16, 4), shardOwners: (0..<64).map { $0 / 16 }, members: 4)
     #expect(plan.trafficExcess == 0)
-    for member in plan.traffic(shardBytes: Array(repeating: 100, count: 64)) {
-      #expect(member.sentBytes == 2 * 3 * 6400 / 4)
-      #expect(member.receivedBytes == 2 * 3 * 6400 / 4)
+    // An owner gets one sum of its quarter from each other member, and returns the finished sum.
+    for owner in 0..<4 {
+      let sums = plan.tree.sent(plan.makers[owner], owner: owner)
+      let others = (0..<4).filter { $0 != owner }
+      #expect(sums.map { $0.from }.sorted() == others)
+      #expect(sums.map { $0.to } == [owner, owner, owner])
     }
   }
 

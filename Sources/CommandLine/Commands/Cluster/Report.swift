@@ -11,33 +11,19 @@ struct Report: ParsableCommand {
     discussion: """
       Example:
         comd report --dir runs/demo --html report.html
-        comd report --compare runs/plain runs/demo
       """)
 
   @OptionGroup var place: RunFolderOption
   @Option(help: "Write the report to a self-contained HTML file.")
   var html: String?
-  @Option(
-    parsing: .upToNextOption,
-    help: ArgumentHelp("Compare runs side by side, instead of --dir.", valueName: "run"))
-  var compare: [String] = []
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
-    if compare.count == 1 { throw ValidationError("--compare takes at least two runs, 1 given.") }
-    if !compare.isEmpty, html != nil {
-      throw ValidationError("--html shows one run; --compare prints text, or JSON with --json.")
-    }
     guard let html, !isReportPage(html) else { return }
     try validating { try requireNew("--html", file: html) }
   }
 
   func run() throws {
-    if !compare.isEmpty {
-      let comparison = try RunComparison(of: compare)
-      if facts.json { try printJSON(comparison) } else { printFact(comparison.text) }
-      return
-    }
     let report = try RunReport(runFolder: place.folder)
     if let html {
       try writeReportPage(report, runFolder: place.folder, toFile: html)

@@ -54,6 +54,7 @@ struct RunCommand: AsyncParsableCommand {
   var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
+  @OptionGroup var verbosity: Verbosity
 
   func validate() throws {
     if let workers { try require("--workers", workers, in: 1...256) }
@@ -73,9 +74,11 @@ struct RunCommand: AsyncParsableCommand {
         "--config cannot be combined with --teacher, --images, --iterations or the other options "
           + "under \"without a config file\" in --help: set them in that file.")
     }
+    let logFile = LogFile()
     let run = try Run(
       config.map { .config($0) } ?? .options(options), folder: folder,
-      resultsFrom: others.resultsFrom, terminal)
+      resultsFrom: others.resultsFrom, verbosity.reporter(log: logFile))
+    logFile.begin(in: folder)
     if preview {
       let (findings, text) = try await untilStopped { try await run.preview() }
       return facts.json ? try printJSON(findings) : printFact(text)

@@ -72,7 +72,8 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "The student's image resolution, or `original`. A vision-language model is shrunk to less "
-        + "than one tile. With --prompt, it may also be more, or like 512:padded, and the default "
+        + "than one tile. With --prompt, it may also be more, or like 512:padded or 1024:trimmed, "
+        + "and the default "
         + "is chosen by measurement.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?

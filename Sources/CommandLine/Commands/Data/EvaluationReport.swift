@@ -172,6 +172,16 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
     ? nil : textTable(["against \(first.model)", "difference", "at 95 %"], lines)
 }
 
+/// As `pairedDifference`, but items without a difference do not make the margin 0: it is at least
+/// that of Tango's score interval for them.
+private func pairedGain(_ first: [Double?], _ second: [Double?]) -> (mean: Double, margin: Double)?
+{
+  let items = Double(zip(first, second).count { $0 != nil && $1 != nil })
+  return pairedDifference(first, second).map {
+    ($0.mean, max($0.margin, 3.8415 / (items + 3.8415)))
+  }
+}
+
 private func unreadableText(_ row: ScoredAnswers, _ items: [EvaluationItem]) -> String? {
   let places = row.tally.unreadable
   if places.isEmpty { return nil }

@@ -54,6 +54,7 @@ struct Label: AsyncParsableCommand {
   var cluster: String?
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
+  @OptionGroup var verbosity: Verbosity
 
   private var recallTargets: [String: Double] {
     get throws {
@@ -80,9 +81,11 @@ struct Label: AsyncParsableCommand {
 
   func run() async throws {
     defer { liveLine.clear() }
+    let logFile = LogFile()
     let labeling = try Labeling(
       task.options, agreement: agreement, recall: recallTargets, folder: folder,
-      resultsFrom: others.resultsFrom, out: out, terminal)
+      resultsFrom: others.resultsFrom, out: out, verbosity.reporter(log: logFile))
+    logFile.begin(in: labeling.run.folder)
     let threads = min(256, availableProcessors())
     let workers = workers ?? labeling.run.defaultWorkers
     let summary: LabelSummary

@@ -7,7 +7,7 @@ import { bytes, count, duration, isOver, median, number, percent } from "./words
 /** A worker is slow below this fraction of the median speed. */
 const SLOW = 0.5
 /** Matches a worker's activity if it explains a low speed. */
-const SLOW_CAUSES = /wait|cannot|failed|late|did not|heartbeat|silent|CPU time/
+const SLOW_CAUSES = /wait|cannot|failed|late|did not|heartbeat|silent/
 const ROWS = 100
 const EXPLAIN_SECONDS = 5
 const byName = new Intl.Collator("en", { numeric: true })

@@ -4,9 +4,14 @@ import Domain
 struct Backlog: Sendable {
   private var purposes: [JobKind]
   private var next = 0
+  private var lastPlaces: [ModelRole: Int] = [:]
 
-  init(_ purposes: [JobKind] = []) { self.purposes = purposes }
+  init(_ purposes: [JobKind] = []) {
+    self.purposes = purposes
+    for (place, purpose) in purposes.enumerated() { lastPlaces[purpose.role] = place }
+  }
 
+  var roles: Set<ModelRole> { Set(lastPlaces.filter { $0.value >= next }.keys) }
   var count: Int { purposes.count - next }
   var isEmpty: Bool { count == 0 }
 

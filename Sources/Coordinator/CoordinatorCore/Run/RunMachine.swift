@@ -71,7 +71,8 @@ public struct RunMachine: Sendable {
     case .tick:
       scheduler.tick(hasBacklog: !backlog.isEmpty, at: now, &effects)
       rates.sample(
-        settled: scheduler.board.counts.settled, computed: scheduler.board.counts.accepted, at: now)
+        settled: scheduler.board.counts.settled, computed: scheduler.board.counts.accepted,
+        roles: evaluatedRoles, at: now)
     case .lookedUp(let asked, let found): scheduler.board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Endpoints may return different answers to the same request.

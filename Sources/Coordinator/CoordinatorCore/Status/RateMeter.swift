@@ -12,12 +12,18 @@ struct RateMeter: Sendable {
   private var samples: [Sample] = []
   private var latest = Moment.zero
   private var computedBefore: Int?
+  private var roles: Set<ModelRole> = []
   private static let samplesMax = 64
   private static let sampleEvery = Duration.seconds(1)
 
-  /// - Parameter computed: results from workers, counted from any moment. Jobs that end before the
-  ///   next of those reuse stored results, as after a resume, and say nothing about the rate.
-  mutating func sample(settled: Int, computed: Int, at now: Moment) {
+  /// - Parameters:
+  ///   - computed: results from workers, counted from any moment. Jobs that end before the next of
+  ///     those reuse stored results, as after a resume, and say nothing about the rate.
+  ///   - roles: those that still have jobs. When one is done, the rate is measured again: an
+  ///     endpoint's says nothing about the student's.
+  mutating func sample(settled: Int, computed: Int, roles: Set<ModelRole> = [], at now: Moment) {
+    if !roles.isSuperset(of: self.roles) { self = RateMeter() }
+    self.roles = roles
     latest = now
     computedBefore = computedBefore ?? computed
     if computed == computedBefore {

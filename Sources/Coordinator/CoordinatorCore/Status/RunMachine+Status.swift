@@ -64,7 +64,7 @@ extension RunMachine {
         holding: scheduler.board.heldCount(worker.id), accepted: worker.accepted,
         busySeconds: Double(worker.busyMilliseconds) / 1000, memoryBytes: worker.hello.memoryBytes,
         doing: doing.filter { !$0.isEmpty }.joined(separator: "; "),
-        speed: speeds[worker.id].map { rounded($0, 2) })
+        speed: speeds[worker.id].map { rounded($0, 2) }, isEndpoint: !worker.hello.served.isEmpty)
     }
   }
 
@@ -101,6 +101,15 @@ extension RunMachine {
     guard let rate, rate > 0 else { return nil }
     return .seconds(
       Double(scheduler.board.counts.unsettled + backlog.count + judgementsToCome) / rate)
+  }
+
+  /// The models that an evaluation still has jobs for. In other phases, the mix does not change.
+  var evaluatedRoles: Set<ModelRole> {
+    guard case .evaluating = state.phase else { return [] }
+    return scheduler.board.entries.values.reduce(into: backlog.roles) { roles, entry in
+      if case .quarantined = entry.state { return }
+      roles.insert(entry.job.purpose.role)
+    }
   }
 
   /// Each pending student answer will be judged in both orders.
@@ -141,6 +150,7 @@ extension TrainingMachine {
       if case .stepping(let round) = mode { round.plan.members } else { [] }
     return StatusReport.Training(
       name: plan.training.name, steps: position, stepsTotal: stepsTotal, loss: lastLoss,
-      members: members.map(\.worker.name), doing: activity.description)
+      members: members.map(\.worker.name), doing: activity.description,
+      epochSteps: plan.arguments.stopsEarly ? plan.epochSteps : nil)
   }
 }

@@ -19,6 +19,8 @@ public struct StatusReport: Codable, Sendable {
     public var doing: String?
     /// Its speed relative to the median of the workers that do the same work.
     public var speed: Double?
+    /// Whether it is the coordinator's client of an endpoint, and not a process.
+    public var isEndpoint: Bool?
   }
   /// A worker that has left and not come back.
   public struct Absent: Codable, Hashable, Sendable {
@@ -33,6 +35,8 @@ public struct StatusReport: Codable, Sendable {
     public var loss: Double?
     public var members: [String]
     public var doing: String
+    /// The steps of an epoch, if training may stop after each.
+    public var epochSteps: Int?
   }
   public struct Jobs: Codable, Sendable {
     public var waiting = 0
@@ -94,28 +98,36 @@ extension StatusReport {
     self.init(run: run, phase: phase, runProgress: isFinished ? 1 : nil, waitingFor: why)
   }
 
-  /// The run in one line, for a terminal.
-  public var line: String {
-    var parts = [phaseTitle(phase)]
-    if let training, training.steps < training.stepsTotal {
-      let loss = training.loss.map { ", loss \(rounded($0, 3))" } ?? ""
-      parts.append("step \(training.steps) of \(training.stepsTotal)\(loss)")
-    } else if jobs.waiting + jobs.leased > 0 {
-      parts.append("\(jobs.done) jobs done, \(jobs.waiting + jobs.leased) to go")
+  /// What a progress bar shows of a run.
+  public struct Progress: Hashable, Sendable {
+    public var title: String
+    /// `steps` or `jobs`.
+    public var unit: String
+    public var done: Int
+    public var total: Int
+    public var secondsLeft: Double?
+  }
+
+  /// Of the phase. If training may stop early, it is that of the epoch: their number is not known,
+  /// and the first, which computes the images' features, says little about the others' time.
+  public var progress: Progress {
+    let title = phaseTitle(phase)
+    guard let training, training.steps < training.stepsTotal || jobs.waiting + jobs.leased == 0
+    else {
+      return Progress(
+        title: title, unit: "jobs", done: jobs.done, total: jobs.done + jobs.waiting + jobs.leased,
+        secondsLeft: etaSeconds)
     }
-    if let rate = jobsPerSecond, training == nil {
-      parts.append(
-        rate < 1 ? "\(rounded(rate * 60, 1)) jobs/min" : "\(rounded(rate, 1)) jobs/s")
+    let (steps, total) = (training.steps, training.stepsTotal)
+    guard let size = training.epochSteps, size > 0 else {
+      return Progress(
+        title: title, unit: "steps", done: steps, total: total, secondsLeft: etaSeconds)
     }
-    if let eta = etaSeconds, eta >= 1 { parts.append("\(clock(eta)) left in this phase") }
-    if let eta = runEtaSeconds, eta >= 1 { parts.append("\(clock(eta)) in the run") }
-    parts.append(workers.count == 1 ? "1 worker" : "\(workers.count) workers")
-    if workers.isEmpty || paused {
-      parts.append(waitingFor)
-    } else if let first = troubles?.first {
-      parts.append(first)
-    }
-    return parts.joined(separator: " · ")
+    let epoch = max(0, min(steps, total - 1)) / size
+    let done = steps - epoch * size
+    return Progress(
+      title: "\(title), epoch \(epoch + 1)", unit: "steps", done: done, total: size,
+      secondsLeft: etaSeconds.map { $0 * Double(size - done) / Double(max(1, total - steps)) })
   }
 }
 

@@ -94,6 +94,8 @@ public struct ImageProcessor: Hashable, Sendable {
   /// Whether an image is first padded, so that it is neither stretched nor cropped: see
   /// `paddedSize`. `transformers` ignores this setting.
   public var pads = false
+  /// Whether, before that, an image is `trimmed`. `transformers` ignores this too.
+  public var trims = false
 
   /// The default `resolutions`, for tiles of 336 pixels.
   public static let usualResolutions = [
@@ -158,7 +160,7 @@ public struct ImageProcessor: Hashable, Sendable {
         expected: "an image that fits when resized to \(size.width)×\(size.height)",
         remedy: "crop or remove the image")
     }
-    let image = padded(image)
+    let image = padded(trims ? image.trimmed() : image)
     if let resolutions, let crop {
       let tiles = tiles(of: image, edge: crop.height, resolutions)
       return PixelValues(

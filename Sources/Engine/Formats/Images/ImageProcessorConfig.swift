@@ -60,6 +60,7 @@ extension ImageProcessor {
           config, "image_std", default: usual.deviation, in: 1e-9...1e6))
       : nil
     pads = try config.bool("comd_pad", default: false)
+    trims = try config.bool("comd_trim", default: false)
     try checkOutput(config)
   }
 
@@ -104,6 +105,7 @@ extension ImageProcessor {
       ]
     }
     if pads { members.append(("comd_pad", .bool(true))) }
+    if trims { members.append(("comd_trim", .bool(true))) }
     members.append(("do_center_crop", .bool(crop != nil)))
     if let crop { members.append(("crop_size", json(crop))) }
     if let resolutions {

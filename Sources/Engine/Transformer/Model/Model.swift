@@ -5,7 +5,7 @@ public import ModelTypes
 /// A model in memory: its config, and one f32 vector with all its parameters.
 ///
 /// It has a decoder, a vision encoder, or both with a projector between them; or it is a
-/// classifier. `load` refuses a bare vision encoder, which `VisionEncoder` runs.
+/// classifier. `load` refuses a bare vision encoder.
 ///
 /// Copies share the vector, so a trainer's steps show in every copy. Rotary embeddings always
 /// rotate halves, as in Hugging Face's files.

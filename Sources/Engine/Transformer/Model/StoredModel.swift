@@ -42,7 +42,7 @@ struct StoredModel {
   }
 
   /// The tensors of its vision encoder, with another prefix.
-  func encoderTensors(prefix: String = "") throws(FormatError) -> TensorStore {
+  func encoderTensors(prefix: String) throws(FormatError) -> TensorStore {
     let own = config.prefixes.tower
     return try tensors.renamed { $0.hasPrefix(own) ? prefix + $0.dropFirst(own.count) : nil }
   }

@@ -17,7 +17,7 @@ struct PatchGrid: Hashable {
 }
 
 /// The patch and tile layout of an image in the vision tower.
-struct ImageGrid: Hashable {
+package struct ImageGrid: Hashable, Sendable {
   /// Of the image, or of each of its tiles.
   let patches: PatchGrid
   /// How many tiles the tower computes for the image.
@@ -27,8 +27,8 @@ struct ImageGrid: Hashable {
 }
 
 /// The token layout of an image in the language model's input.
-struct ImageLayout: Hashable {
-  enum Run: Hashable {
+package struct ImageLayout: Hashable, Sendable {
+  package enum Run: Hashable, Sendable {
     /// Some of the image's features.
     case features(Range<Int>)
     /// The projector's newline embedding.
@@ -36,15 +36,14 @@ struct ImageLayout: Hashable {
     /// One of `ImageMarkers`.
     case token(Int32)
 
-    var rows: Int { if case .features(let range) = self { range.count } else { 1 } }
-    var isToken: Bool { if case .token = self { true } else { false } }
+    package var rows: Int { if case .features(let range) = self { range.count } else { 1 } }
   }
 
   /// With M-RoPE, the number of features in a row of the image; otherwise nil.
   var lineLength: Int?
   /// The tokens of a run attend to each other bidirectionally.
   var isBidirectional = false
-  private(set) var runs: [Run] = []
+  package private(set) var runs: [Run] = []
   private(set) var features = 0
   private(set) var rows = 0
 
@@ -61,7 +60,7 @@ struct ImageLayout: Hashable {
 
 extension Model {
   /// An image's layout in the tower and the language model. Without a tokenizer, it has no markers.
-  func arrange(_ pixels: PixelValues) throws(InputError) -> (
+  package func arrange(_ pixels: PixelValues) throws(InputError) -> (
     grid: ImageGrid, layout: ImageLayout
   ) {
     guard let vlm else { throw .cannotSee }
@@ -85,11 +84,6 @@ extension Model {
       layout.append(.newline)
     }
     return (grid, layout)
-  }
-
-  /// For each position that an image takes, whether it holds one of `ImageMarkers`.
-  package func markerMask(of pixels: PixelValues) throws(InputError) -> [Bool] {
-    try arrange(pixels).layout.runs.flatMap { repeatElement($0.isToken, count: $0.rows) }
   }
 }
 

@@ -1,28 +1,24 @@
-public import Formats
-public import Kernels
-public import ModelTypes
+import Formats
+import Kernels
+import ModelTypes
 
-/// A vision encoder on its own: pixels in, a feature for each patch out.
-///
-/// ```swift
-/// let encoder = try VisionEncoder.load(folder, on: Compute())
-/// let pixels = try files.map { try encoder.imageProcessor.pixelValues($0) }
-/// let features = try encoder.features(of: pixels)
-/// ```
-/// Use an instance from one thread only.
-public struct VisionEncoder {
+@testable import Transformer
+
+/// A vision encoder on its own: pixels in, a feature for each patch out. Use an instance from one
+/// thread only.
+struct VisionEncoder {
   /// The folder's own or, if it has none, the family's at the encoder's native size.
-  public let imageProcessor: ImageProcessor
+  let imageProcessor: ImageProcessor
   private let tower: VisionTower
 
-  public var config: VisionConfig { tower.config }
+  var config: VisionConfig { tower.config }
 
   /// Loads a standalone vision encoder, the vision half of a dual encoder, or the whole tower of a
   /// vision-language model. It reads no tokenizer, and no weights of other parts.
   ///
   /// - Parameter path: a Hugging Face folder, or a GGUF file with its `mmproj` file beside it.
   /// - Throws: `FormatError` naming file, tensor or key, also if the model has no vision encoder.
-  public static func load(
+  static func load(
     _ path: String, precision: Precision = .f32, on compute: Compute
   ) throws(FormatError) -> VisionEncoder {
     let stored = try StoredModel(path)
@@ -37,7 +33,7 @@ public struct VisionEncoder {
     }
     try processor.checkWork(for: config, model: path)
     let model = try Model.load(
-      .vision(config), stored.encoderTensors(), .generation(precision, on: compute))
+      .vision(config), stored.encoderTensors(prefix: ""), .generation(precision, on: compute))
     let compute = compute.with(matmul: model.matmulFormat)
     guard let tower = VisionTower(model, isPacked: true, compute: compute, arena: Arena()) else {
       preconditionFailure("the model is a vision encoder")
@@ -51,7 +47,7 @@ public struct VisionEncoder {
   /// - Returns: for each image, (tiles, class token + patches, `config.hiddenSize`). The class
   ///   token exists if `config.traits.classRows` is 1; patches are row-major.
   /// - Throws: `InputError.imageSize` if the encoder does not take an image of that size.
-  public func features(of images: [PixelValues]) throws(InputError) -> [FloatBuffer] {
+  func features(of images: [PixelValues]) throws(InputError) -> [FloatBuffer] {
     let grids = try images.map(config.grid)
     let features = grids.map {
       FloatBuffer(zeros: $0.tileCount * tower.rows($0.patches) * tower.columns)
