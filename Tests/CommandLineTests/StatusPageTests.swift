@@ -70,7 +70,7 @@ struct StatusPageTests {
     let early = [0, 30].map { bars.update(status, at: start + .seconds($0)) }
     status.training?.steps = 41
     let ended = bars.update(status, at: start + .seconds(65))
-    #expect(early == [nil, nil] && ended?.hasSuffix("100%  40/40 steps  in 1m05s") == true)
+    #expect(early == [nil, nil] && ended?.hasSuffix("100%  in 1m05s") == true)
     #expect(status.progressText.contains("epoch 2") && status.progressText.contains(" 1/40 "))
     status.training?.steps = 20
     let rolledBack = bars.update(status, at: start + .seconds(70))

@@ -60,8 +60,8 @@ struct PhaseBars {
     // Between its last job and the next phase, a phase may look empty.
     if !isSame || new.total > 0 { current = (new, isSame ? old?.since ?? now : now) }
     guard !isSame, !isRolledBack, let (last, since) = old, last.total > 0 else { return nil }
-    return progressBar(last.title, unit: last.unit, done: last.total, total: last.total)
-      + "  in \(clock((now - since) / .seconds(1)))"
+    // Without a count: the phase may have got more jobs since its last status.
+    return "\(last.title)  \(bar(1))  in \(clock((now - since) / .seconds(1)))"
   }
 }
 
@@ -98,11 +98,14 @@ extension StatusReport {
   }
 }
 
-private func progressBar(_ what: String, unit: String, done: Int, total: Int) -> String {
-  let share = min(1, Double(done) / Double(total))
+private func bar(_ share: Double) -> String {
   let filled = Int((share * 20).rounded(.down))
-  let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: 20 - filled)
-  return "\(what)  \(bar)  \(Int(share * 100))%  \(done)/\(total) \(unit)"
+  return String(repeating: "█", count: filled) + String(repeating: "░", count: 20 - filled)
+    + "  \(Int(share * 100))%"
+}
+
+private func progressBar(_ what: String, unit: String, done: Int, total: Int) -> String {
+  "\(what)  \(bar(min(1, Double(done) / Double(total))))  \(done)/\(total) \(unit)"
 }
 
 /// One line: a bar if the total is known, the count done, the throughput and the ETA.
