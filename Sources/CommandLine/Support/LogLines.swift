@@ -18,7 +18,7 @@ func makeLogger(_ label: String, file: LogFile? = nil, isVerbose: Bool = true) -
   return logger
 }
 
-/// `coordinator.log` in a run's folder. A line that cannot be written is lost: the run goes on.
+/// `coordinator.log` in a run's folder. Write errors are ignored.
 final class LogFile: Sendable {
   private let state = Mutex<(runFolder: String?, file: FileHandle?)>((nil, nil))
 
