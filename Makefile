@@ -155,6 +155,7 @@ package: build ## build a Debian package for machines without Swift: dist/comd_*
 	@scripts/package-deb.sh $(COMD) dist
 
 wheel: build $(VENV)-wheel/ready ## build a wheel with the program and the Python module: dist/comd-*.whl
+	@scripts/packages.sh bzip2 cmake dpkg-dev g++ libbrotli-dev libnghttp2-dev libsodium-dev pkgconf
 	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-wheel.sh $(COMD) dist
 
 test-install: wheel package ## run the tutorial from both packages in a minimal Debian (needs root)

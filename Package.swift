@@ -70,6 +70,8 @@ let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioHTTP = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
+/// Only SwiftNIO imports it. The program names it to pin its version.
+let atomics = Target.Dependency.product(name: "Atomics", package: "swift-atomics")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 let package = Package(
@@ -90,6 +92,7 @@ let package = Package(
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+    .package(url: "https://github.com/apple/swift-atomics", exact: "1.3.0"),
     .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
     .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
     .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
@@ -260,7 +263,7 @@ let package = Package(
       ],
       path: "Sources/CommandLine", exclude: ["Main"], swiftSettings: strict + unoptimized),
     .executableTarget(
-      name: "Main", dependencies: ["CommandLineTool"], path: "Sources/CommandLine/Main",
+      name: "Main", dependencies: ["CommandLineTool", atomics], path: "Sources/CommandLine/Main",
       swiftSettings: strict + unoptimized),
 
     // For people who work on comd: `make build` compiles none of it.

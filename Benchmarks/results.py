@@ -15,7 +15,8 @@ MACHINE = ("processor", "family", "cores", "memory_gib", "abilities")
 # The rows of the table that RESULTS.md begins with.
 SUMMARY = [
     *("encoder-answer", "encoder-w8a8", "encoder-bf16", "encoder-train", "vlm-qwen3-vl-train"),
-    *("train-f32-t2", "prefill-qwen-t2", "decode-32-qwen-t2", "dispatch", "allreduce-4x100"),
+    *("train-f32-t2", "prefill-qwen-t2", "decode-32-qwen-t2", "dispatch"),
+    *("allreduce-2x20-plain", "allreduce-2x20", "allreduce-4x100-plain", "allreduce-4x100"),
 ]
 
 
@@ -161,30 +162,41 @@ def tried_rows(lines):
             yield [one["work"], str(one["threads"]), one["side"], variant, words]
 
 
+def machines(lines):
+    """The first record of each machine."""
+    firsts = []
+    for line in lines:
+        if not any(same_machine(line, first) for first in firsts):
+            firsts.append(line)
+    return firsts
+
+
 def summary_rows(lines):
-    """Each row's latest measurement against its fastest peer. `lines` are newest first."""
+    """For each row, the range over all machines of comd's ratio to the fastest peer there."""
     for name in SUMMARY:
-        measured = [line for line in lines if line["row"] == name and line["values"]]
-        here = [line for line in measured if same_machine(line, measured[0])]
-        ours = next((line for line in here if line["side"] == rows.OURS), None)
-        peers = [line for line in here if not line["side"].startswith(rows.OURS)]
-        if ours and peers:
-            fastest = max(peers, key=lambda line: statistics.median(line["values"]))
-            work, _, mine, its, ratio, *_ = next(ratio_rows(ours, [fastest]))
-            cpu = "{processor} ({family})".format(**ours["machine"])
-            yield [work, mine, its, f"**{ratio}**", cpu, f"`{name}`"]
+        measured, found = [line for line in lines if line["row"] == name and line["values"]], []
+        for first in machines(measured):
+            here = [line for line in measured if same_machine(line, first)]
+            speeds = {line["side"]: statistics.median(line["values"]) for line in here}
+            peers = [side for side in speeds if not side.startswith(rows.OURS)]
+            if rows.OURS in speeds and peers:
+                peer = max(peers, key=speeds.get)
+                found.append((speeds[rows.OURS] / speeds[peer], peer, first["measured"][:10]))
+        if found:
+            ratios, peers, dates = zip(*found, strict=True)
+            ends = dict.fromkeys(f"{end(ratios):.2f}" for end in (min, max))
+            yield [
+                measured[0]["work"], ", ".join(sorted(set(peers))), f"**{'–'.join(ends)}**",
+                str(len(found)), max(dates), f"`{name}`",
+            ]  # fmt: skip
 
 
 def write(source, target, titles):
     """Renders one section per machine, newest first. `titles` maps row names to descriptions."""
     records = [line | {"work": titles.get(line["row"], line["work"])} for line in read(source)]
     lines = sorted(records, key=lambda line: line["measured"], reverse=True)
-    firsts = []
-    for line in lines:
-        if not any(same_machine(line, first) for first in firsts):
-            firsts.append(line)
-    head = ["workload", "comd", "fastest peer", "ratio", "CPU", "row"]
-    parts = "\n".join(part(first, records) for first in firsts)
+    head = ["workload", "fastest peer", "ratio", "machines", "latest", "row"]
+    parts = "\n".join(part(first, records) for first in machines(lines))
     target.write_text(PAGE.format(summary=table(head, summary_rows(lines)), parts=parts))
 
 
@@ -230,8 +242,9 @@ PAGE = """# Benchmarks: comd and its peers
 
 {summary}
 
-Each line is the latest measurement on two cores; a ratio above 1 means that comd is faster. Ratios
-depend on the CPU: the sections below have every machine. `make bench ROWS=NAME` repeats a row.
+A ratio above 1 means that comd is faster. Each range is over all machines on which the row was
+measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
+machine says little about yours. `make bench ROWS=NAME` repeats a row.
 
 ## Method
 

@@ -100,6 +100,8 @@ def correct(model, name, test, chosen):
     folder.mkdir(parents=True, exist_ok=True)
     command = [chosen.comd, "eval", "scienceqa", "--data", chosen.work / "test", "--model", model]
     command += ["--precision", "w8a8", "--max-new-tokens", "4", "--answers", folder]
+    if name != "teacher":  # the students have the same vision tower
+        command += ["--features", chosen.work / "features"]
     subprocess.run(command, check=True)
     saved = read_lines(next(folder.glob("*.answers.jsonl")))
     letters = {line["id"]: line.get("choice") for line in saved}

@@ -106,13 +106,14 @@ private struct EventLog: LogHandler {
 }
 
 extension Reporter {
-  /// Transforms the elements concurrently, as one phase. Enough are started at a time to keep a
-  /// model in this process busy.
+  /// Transforms the elements concurrently, as one phase.
+  ///
+  /// - Parameter window: how many are started at a time. The default keeps a local model busy.
   func map<Element: Sendable, Output: Sendable>(
-    _ elements: [Element], _ phase: String, unit: String,
+    _ elements: [Element], _ phase: String, unit: String, window: Int = 64,
     _ transform: @escaping @Sendable (Element) async throws -> Output
   ) async throws -> [Output] {
-    let (meter, window) = (progress(phase, unit: unit, total: elements.count), 64)
+    let meter = progress(phase, unit: unit, total: elements.count)
     var outputs = [Output?](repeating: nil, count: elements.count)
     try await withThrowingTaskGroup(of: (Int, Output).self) { group in
       var started = 0

@@ -1,7 +1,10 @@
 import Datasets
+import Formats
 import Foundation
+import ModelTools
 import TestSupport
 import Testing
+import Transformer
 
 @testable import Comd
 @testable import CommandLineTool
@@ -127,6 +130,29 @@ struct EvaluationCommandTests {
       saved.append(try ledgerRows("one-student"))
     }
     #expect(saved == [1, 1, 2])
+  }
+
+  @Test("caches an image's features once for each different vision tower")
+  func features() async throws {
+    let small = try Model.load(repository.appending(path: "Models/shapes/student").path)
+    var vlm = try #require(small.vlm)
+    // Smaller towers are not cached.
+    vlm.tower.intermediateSize = 8_192
+    let image = repository.appending(path: "Tests/Fixtures/Formats/images/rgb.tif").path
+    let record = #"{"question": "how many red", "answer": "1", "image": "\#(image)"}"#
+    let cache = scratch.folder.path + "/cache"
+    var words = [try scratch.file("one.jsonl", record), "--features", cache, "--threads", "1"]
+    for (name, seed) in [("a", 1 as UInt64), ("b", 1), ("c", 2)] {
+      try Model.random(
+        .visionLanguage(vlm), RandomInitialisation(seed: seed), tokenizer: small.tokenizer,
+        imageProcessor: small.imageProcessor
+      ).save(folder: scratch.folder.path + "/" + name)
+      words += ["--model", scratch.folder.path + "/" + name]
+    }
+    words += ["--answers", scratch.folder.path]
+    _ = try await scores(words + ["--max-new-tokens", "1", "--chat-template", "plain"])
+    let cached = try FileManager.default.contentsOfDirectory(atPath: cache)
+    #expect(cached.count == 2)
   }
 
   /// - Parameter sql: runs first.

@@ -5,9 +5,11 @@ import Domain
 import Formats
 import Foundation
 import Inference
+import Kernels
 import PromptEncoding
 import Store
 import Transformer
+import WorkerRuntime
 
 /// A model's answer to a question: the generated reply and the most likely choice.
 package struct EvaluationAnswer: Codable, Sendable {
@@ -29,16 +31,23 @@ package struct EvaluatedModel: Sendable {
   private let precision: Precision
   private let reporter: Reporter
 
-  /// - Parameter template: the name of a built-in chat template; nil for the model's own.
+  /// - Parameters:
+  ///   - template: the name of a built-in chat template; nil for the model's own.
+  ///   - features: a folder that caches the vision tower's outputs.
   package init(
-    _ model: String, template: String?, _ options: InferenceOptions, _ reporter: Reporter
-  )
-    throws
-  {
+    _ model: String, template: String?, features: String?, _ options: InferenceOptions,
+    _ reporter: Reporter
+  ) throws {
     let path = try ModelSource.path(of: model, reporter)
     // 8-bit precisions change a few replies in a hundred, compared with transformers.
     precision = options.precision(of: path, allows8Bit: false, reporter)
-    backend = try LocalBackend(loading: path, precision, on: options.compute(), implying: .eos)
+    let compute = try options.compute()
+    let cache = try features.map { folder in
+      try makeFolder(folder)
+      return FeatureFiles(folder: folder, kernelSet: compute.kernelSet, bytesMax: nil)
+    }
+    backend = try LocalBackend(
+      loading: path, precision, on: compute, implying: .eos, towerCache: cache)
     let config = backend.model.config
     self.template = try ChatTemplate(named: template, backend.model.tokenizer, config, of: path)
     (identity, self.reporter) = (try Digest(ofModelAt: path), reporter)
@@ -64,7 +73,10 @@ package struct EvaluatedModel: Sendable {
     let recorded = LedgerBackend(backend, as: .student, ledger: try Ledger(beside: file))
     // Tables name images by absolute paths anywhere. Only a local model sees them.
     let folder = ImageFolder(set.imageFolder, roots: ["/"])
-    let answers = try await reporter.map(set.items, "evaluating \(name)", unit: "questions") {
+    // If a question's second request had to wait for the batch, its prompt would leave the cache.
+    let hasChoices = set.items.contains { if case .choice = $0.expected { true } else { false } }
+    let (phase, window) = ("evaluating \(name)", hasChoices ? (backend.capacity + 1) / 2 : 64)
+    let answers = try await reporter.map(set.items, phase, unit: "questions", window: window) {
       try await answer($0, in: folder, on: recorded, system: system, maxTokens: maxTokens)
     }
     let encoder = JSONEncoder()

@@ -183,7 +183,7 @@ static void int8_attention(
       __builtin_prefetch(from + PANEL * columns + i, 0, 2);
       __builtin_prefetch(piece->out + place + query * columns + i, 1, 2);
     }
-    w8a8_column(panel, size, query, memory + words, from, false);
+    quantize_column(panel, size, query, memory + words, from, false, panel_excess());
   }
   const float log2_e = 1.442695f;
   vf scale[2], largest[2], total[2] = {0};

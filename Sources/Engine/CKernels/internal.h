@@ -46,6 +46,14 @@ static inline size_t ck_w8a8_terms(size_t k) {
 /// Bytes of a quantized row of A, with its header.
 static inline size_t ck_w8a8_row_bytes(size_t k) { return CK_W8A8_BLOCK + ck_w8a8_terms(k); }
 
+/// An activation that is multiplied apart from its row: see w8a8_matmul.h.
+typedef struct {
+  /// Its quad of terms, of which the other three are 0.
+  int32_t codes;
+  /// The index of that quad.
+  uint32_t quad;
+} ck_w8a8_spill;
+
 /// Multiplies strips [strip, strips_end) of op(A), packed by `bf16_rows`, with panels
 /// [panel, panels_end) of op(B), packed by `bf16_panels`.
 typedef struct {
@@ -69,10 +77,10 @@ typedef struct {
   /// W8A8 matmul (see w8a8_matmul.h): quantizes rows of A, quantizes a row of W, multiplies them.
   void (*w8a8_rows)(
       ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end);
-  void (*w8a8_column)(
-      void *panels, size_t k, size_t column, float *scratch, const float *from, bool narrow);
+  void (*w8a8_column)(void *panels, size_t k, size_t column, float *values, bool narrow);
   void (*w8a8_matmul)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   size_t w8a8_strip;  // rows of a strip
+  bool w8a8_spills;   // whether a row needs room to spill half of its terms
   /// bf16 matmul (see bf16_matmul.h): packs strips of A, packs panels of B, multiplies them.
   void (*bf16_rows)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   void (*bf16_panels)(const ck_matmul_args *args, void *panels, size_t begin, size_t end);

@@ -43,6 +43,7 @@ const ck_kernels SET(ck_kernels) = {
     .w8a8_column = w8a8_column,
     .w8a8_matmul = w8a8_matmul_job,
     .w8a8_strip = W8A8_ROWS,
+    .w8a8_spills = W8A8_SPILLS,
     .bf16_rows = bf16_rows,
     .bf16_panels = bf16_panels,
     .bf16_matmul_job = bf16_matmul_job,

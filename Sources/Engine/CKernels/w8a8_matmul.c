@@ -44,7 +44,9 @@ void ck_w8a8_matmul(ck_pool *pool, const ck_matmul_args *args) {
   tasks.rows = parts(args->m, (args->m + rows_most - 1) / rows_most, strip);
   tasks.columns =
       parts(args->n, (wanted + tasks.rows.tasks - 1) / tasks.rows.tasks, kernels->panel);
-  tasks.strips = ck_pool_lock(pool, (args->m + strip - 1) / strip * strip * row_bytes / 4);
+  const size_t spills = kernels->w8a8_spills ? ck_w8a8_terms(args->k) / 2 : 0;
+  const size_t reserved = row_bytes + spills * sizeof(ck_w8a8_spill);
+  tasks.strips = ck_pool_lock(pool, (args->m + strip - 1) / strip * strip * reserved / 4);
   ck_pool_run_locked(pool, tasks.quantizing.tasks, quantize_task, &tasks);
   ck_pool_run_locked(pool, tasks.rows.tasks * tasks.columns.tasks, multiply_task, &tasks);
   ck_pool_unlock(pool);
@@ -57,5 +59,5 @@ size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k) {
 
 void ck_w8a8_place(
     const ck_pool *pool, void *panels, size_t k, size_t row, float *values, bool narrow) {
-  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, values, narrow);
+  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, narrow);
 }

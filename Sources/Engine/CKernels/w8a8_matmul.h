@@ -9,6 +9,10 @@
 //
 // *Narrow* weights have a coarser scale, about 0.8 bits, so that four products with unsigned
 // activations always fit 16 bits. AVX2 then needs five instructions where it otherwise needs eight.
+//
+// AVX-512 without VNNI has no instruction that moves a sign, so there the weights are stored
+// unsigned. A pair of products then fits 16 bits unless its activations add up to more than 128 in
+// magnitude. Of such a pair, which is rare, one is *spilled*: set to 0, and multiplied on its own.
 
 enum {
   W8A8_BLOCK = CK_W8A8_BLOCK,
@@ -16,6 +20,11 @@ enum {
   W8A8_ROWS = WIDTH == 16 ? 12 : 4,
   /// 32-bit words of a block, each a quad of terms.
   W8A8_QUADS = W8A8_BLOCK / 4,
+#if defined(DOT_AVX512)
+  W8A8_SPILLS = true,
+#else
+  W8A8_SPILLS = false,
+#endif
 };
 
 /// The butterflies between lanes `distance` apart: the lower gets a + b, the upper a − b.
@@ -67,18 +76,22 @@ INLINE float rotate_row(float *to, const float *from, size_t k) {
 /// What is added to a code in a panel: VNNI needs one unsigned operand.
 INLINE int32_t panel_excess(void) { return int8_excess(8, false); }
 
+/// The same for the weights of a matmul. Attention does not spill.
+INLINE int32_t weight_excess(void) { return W8A8_SPILLS ? 128 : panel_excess(); }
+
 /// The header of a quantized row.
 typedef struct {
   /// 0 for a row of almost zeros, NaN for one that is not finite.
   float scale;
-  /// What its integer sums begin with, to cancel `panel_excess`.
+  /// What its integer sums begin with, to cancel the excess of the panel.
   int32_t start;
 } w8a8_row;
 
 /// Quantizes a rotated row, so that `most` gets the code 127. Its blocks of codes are written
 /// `step` bytes apart, with the bits `flip` inverted.
 INLINE w8a8_row quantize_rotated(
-    int8_t *to, size_t step, const float *scratch, size_t k, float most, int32_t flip) {
+    int8_t *to, size_t step, const float *scratch, size_t k, float most, int32_t flip,
+    int32_t excess) {
   const bool usable = most >= 0x1p-100f && most <= 0x1p120f;
   const float inverse = 127 / most;
   i16 sum = 0;
@@ -90,14 +103,14 @@ INLINE w8a8_row quantize_rotated(
       ((c16 *)to)[i] = __builtin_convertvector(codes ^ flip, c16);
     }
   return (w8a8_row){
-      usable ? most / 127 : most < 1 ? 0 : NAN, -panel_excess() * __builtin_reduce_add(sum)};
+      usable ? most / 127 : most < 1 ? 0 : NAN, -excess * __builtin_reduce_add(sum)};
 }
 
 /// Rotates and quantizes a row.
 ///
 /// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
 static w8a8_row quantize_row(int8_t *to, size_t step, float *scratch, const float *from, size_t k) {
-  return quantize_rotated(to, step, scratch, k, rotate_row(scratch, from, k), 0);
+  return quantize_rotated(to, step, scratch, k, rotate_row(scratch, from, k), 0, panel_excess());
 }
 
 /// The largest sum of the positive, or of the negative, weights that share 16 bits: the same half
@@ -131,6 +144,32 @@ INLINE int8_t *w8a8_strip_row(void *strips, size_t k, size_t row) {
          row % W8A8_ROWS * W8A8_BLOCK;
 }
 
+/// The spills of a row, `W8A8_ROWS` apart. Those of all strips follow the last strip, and the third
+/// word of a row's header counts them.
+INLINE ck_w8a8_spill *w8a8_spills(const ck_matmul_args *args, void *strips, size_t row) {
+  const size_t rows = (args->m + W8A8_ROWS - 1) / W8A8_ROWS * W8A8_ROWS;
+  return (ck_w8a8_spill *)w8a8_strip_row(strips, args->k, rows) +
+         row / W8A8_ROWS * W8A8_ROWS * (ck_w8a8_terms(args->k) / 2) + row % W8A8_ROWS;
+}
+
+#if defined(DOT_AVX512)
+/// Spills the first code of each pair of a row that would overflow. Returns their number.
+INLINE int32_t spill_row(ck_w8a8_spill *spills, int8_t *codes, size_t k) {
+  int32_t count = 0;
+  for (size_t start = 0; start < k; start += W8A8_BLOCK, codes += W8A8_ROWS * W8A8_BLOCK) {
+    const __m512i sums = _mm512_maddubs_epi16(_mm512_set1_epi8(1), _mm512_loadu_si512(codes));
+    uint32_t pairs = _mm512_cmpgt_epi16_mask(_mm512_abs_epi16(sums), _mm512_set1_epi16(128));
+    for (; pairs; pairs &= pairs - 1) {
+      const int term = 2 * __builtin_ctz(pairs);
+      spills[count++ * W8A8_ROWS] =
+          (ck_w8a8_spill){(uint8_t)codes[term] << term % 4 * 8, (uint32_t)(start + term) / 4};
+      codes[term] = 0;
+    }
+  }
+  return count;
+}
+#endif
+
 /// Quantizes the rows [begin, end) of A into strips.
 static void w8a8_rows(
     ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
@@ -139,23 +178,27 @@ static void w8a8_rows(
   for (size_t row = begin; row < end; row++) {
     int8_t *header = w8a8_strip_row(strips, args->k, row);
     const float most = rotate_row(scratch, args->a + row * args->lda, args->k);
-    *(w8a8_row *)header =
-        quantize_rotated(header + STEP, STEP, scratch, args->k, most, is_unsigned(args) ? 128 : 0);
+    *(w8a8_row *)header = quantize_rotated(
+        header + STEP, STEP, scratch, args->k, most, is_unsigned(args) ? 128 : 0, weight_excess());
+#if defined(DOT_AVX512)
+    ((int32_t *)header)[2] = spill_row(w8a8_spills(args, strips, row), header + STEP, args->k);
+#endif
   }
 }
 
 /// Quantizes the weights of one output into its column of the panels.
 ///
 /// - w: scratch of `ck_w8a8_terms(k)` floats; may be `from`.
-static void w8a8_column(
-    void *panels, size_t k, size_t column, float *w, const float *from, bool narrow) {
+static void quantize_column(
+    void *panels, size_t k, size_t column, float *w, const float *from, bool narrow,
+    int32_t excess) {
   const size_t terms = ck_w8a8_terms(k);
   uint32_t *to = (uint32_t *)panels + column / PANEL * PANEL * (2 + terms / 4) + column % PANEL;
   float most = rotate_row(w, from, k);
   // Rounding adds up to 2 to a sum of 126, and 128 · 255 fits.
   if (narrow && most <= 0x1p120f) most = narrow_bound(w, terms) * (127.0f / 126);
   // Each code overwrites a float that has been read.
-  const w8a8_row row = quantize_rotated((int8_t *)w, W8A8_BLOCK, w, k, most, 0);
+  const w8a8_row row = quantize_rotated((int8_t *)w, W8A8_BLOCK, w, k, most, 0, 0);
   // Each of the two transforms lacks a factor of 1 / √64.
   to[0] = __builtin_bit_cast(uint32_t, row.scale / W8A8_BLOCK);
   int32_t sum = 0;
@@ -164,8 +207,12 @@ static void w8a8_column(
   for (size_t quad = 0; quad < terms / 4; quad++) {
     uint32_t codes;
     memcpy(&codes, w + quad, sizeof codes);
-    to[(2 + quad) * PANEL] = codes ^ (uint32_t)panel_excess() * 0x01010101;
+    to[(2 + quad) * PANEL] = codes ^ (uint32_t)excess * 0x01010101;
   }
+}
+
+static void w8a8_column(void *panels, size_t k, size_t column, float *values, bool narrow) {
+  quantize_column(panels, k, column, values, values, narrow, weight_excess());
 }
 
 #if defined(DOT_AVX2)
@@ -190,7 +237,7 @@ INLINE void narrow_block(const int rows, vi sum[W8A8_ROWS][2], const int32_t *a,
 /// sum (rows, 2) += one block of a strip times one of a panel.
 ///
 /// - a: its rows are `row_step` words apart, its quads `quad_step`.
-/// - bits: 8, or 7 if the panel's codes are not negative and have no excess.
+/// - bits: 8, or 7 if the panel's codes are unsigned and no pair of products overflows.
 INLINE void w8a8_block(
     const int rows, vi sum[W8A8_ROWS][2], const int32_t *a, const int row_step, const int quad_step,
     const vi *b, const int bits) {
@@ -228,6 +275,7 @@ typedef struct {
   /// For each block of terms, `lines` cache lines from `next` on are prefetched.
   const uint8_t *next;
   size_t lines;
+  const ck_w8a8_spill *spills;
   bool is_unsigned;
 } w8a8_step;
 
@@ -245,10 +293,19 @@ INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
 #if defined(DOT_AVX2)
     if (is_unsigned) narrow_block(rows, sum, a, b);
 #endif
-    if (!is_unsigned) w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, 8);
+    if (!is_unsigned) w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, W8A8_SPILLS ? 7 : 8);
   }
 #pragma clang loop unroll(full)
   for (int r = 0; r < rows; r++) {
+#if defined(DOT_AVX512)
+#pragma clang loop unroll(disable)
+    for (int32_t i = 0; i < s.strip[r * W8A8_QUADS + 2]; i++) {
+      const ck_w8a8_spill *spill = s.spills + i * W8A8_ROWS + r;
+      const vi terms = int8_terms(&spill->codes), *weights = s.panel + 4 + 2 * (size_t)spill->quad;
+      for (int v = 0; v < 2; v++)
+        sum[r][v] += widened(dot4(0, int8_ready(weights[v], 7), terms, 7));
+    }
+#endif
     const float scale = __builtin_bit_cast(float, s.strip[r * W8A8_QUADS]);
 #pragma clang loop unroll(full)
     for (int v = 0; v < 2; v++)
@@ -311,6 +368,7 @@ static void w8a8_matmul_job(const ck_matmul_args *args, void *strips, size_t beg
     for (size_t row = begin; row < end; row += W8A8_ROWS) {
       const size_t rows = end - row < W8A8_ROWS ? end - row : W8A8_ROWS;
       s.strip = (const int32_t *)w8a8_strip_row(strips, args->k, row);
+      if (W8A8_SPILLS) s.spills = w8a8_spills(args, strips, row);
       s.c = args->c + row * s.ldc + column;
       s.from = args->accumulate ? s.c : args->bias ? args->bias + column : zeros;
       s.step = args->accumulate ? s.ldc : 0;

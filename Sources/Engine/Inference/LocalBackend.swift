@@ -77,13 +77,14 @@ public actor LocalBackend: Backend {
   /// - Throws: `MemoryShortage`, or `FormatError` for a corrupt or unsupported file.
   public init(
     loading path: String, _ precision: Precision, on compute: Compute,
-    limits: GenerationLimits = GenerationLimits(), implying: ImpliedTokens = .none
+    limits: GenerationLimits = GenerationLimits(), implying: ImpliedTokens = .none,
+    towerCache: (any TowerCache)? = nil
   ) throws {
     let limits = try ModelOutline(path, precision)
       .fitting(limits, into: availableMemoryBytes(), on: compute)
     try self.init(
-      Model.load(path, for: .generation(precision, on: compute)), on: compute, limits: limits,
-      implying: implying)
+      Model.load(path, for: .generation(precision, on: compute), towerCache: towerCache),
+      on: compute, limits: limits, implying: implying)
   }
 
   /// The request's `model` and `precision` are not checked.

@@ -76,7 +76,9 @@ public struct Thumbnail: Hashable, Sendable {
       }
       return sum <= mean * Float(cells.count)
     }
-    if isClose(most: 20, mean: 3, { a, b, _ in a - b }) { return true }
+    // Print on a white page has little contrast at this size, so all such pages are close.
+    let tolerance = min(20, max(4, contrast, other.contrast))
+    if isClose(most: tolerance, mean: 3, { a, b, _ in a - b }) { return true }
     let gain = contrast / max(1, other.contrast)
     return min(contrast, other.contrast) > 1
       && isClose(most: 0.6 * contrast, mean: 0.1 * contrast) {

@@ -1,8 +1,8 @@
 import BlobStore
 import Domain
-import Formats
+package import Formats
 import Foundation
-import Kernels
+package import Kernels
 import Locks
 import Transformer
 
@@ -12,7 +12,7 @@ import Transformer
 /// Each output has a file: a checksum, then the values, in bf16 if that is exact. When the limit is
 /// reached, nothing more is added: a run cycles through its images, so LRU eviction would remove
 /// each entry just before it is needed. On a read or write error, the features are recomputed.
-final class FeatureFiles: TowerCache {
+package final class FeatureFiles: TowerCache {
   private let folder: String
   private let kernelSet: String
   private let bytesMax: Int64
@@ -23,7 +23,7 @@ final class FeatureFiles: TowerCache {
 
   /// - Parameter bytesMax: if nil, a quarter of the free disk space, as long as half of it stays
   ///   free.
-  init(folder: String, kernelSet: String, bytesMax: Int64?) {
+  package init(folder: String, kernelSet: String, bytesMax: Int64?) {
     try? makeFolder(folder)
     let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
     let here = names.reduce(0) { $0 + (fileSize(folder + "/" + $1) ?? 0) }
@@ -40,13 +40,13 @@ final class FeatureFiles: TowerCache {
     rmdir(folder)
   }
 
-  func digest(of weights: [Float]) -> [UInt8] {
+  package func digest(of weights: [Float]) -> [UInt8] {
     var hash = IncrementalHash()
     weights.withUnsafeBytes { hash.update($0) }
     return hash.finish().bytes
   }
 
-  func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void) {
+  package func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void) {
     let key = Digest(
       hashing: digest(of: image.values)
         + "\(image.height) \(image.width) \(kernelSet) \(tower)".utf8)

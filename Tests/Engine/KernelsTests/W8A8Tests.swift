@@ -49,13 +49,13 @@ struct W8A8MatMulTests {
     }
   }
 
-  @Test("with narrow weights does not saturate if all codes are at their limits")
-  func narrowLimits() throws {
+  @Test("does not saturate if all codes are at their limits", arguments: [false, true])
+  func limits(isNarrow: Bool) throws {
     // The rotation makes all terms of such a row equal.
     let rows = FloatBuffer([1, -1].flatMap { [$0] + repeatElement(0, count: 63) })
-    let expected = w8a8MatMulReference(rows, rows, k: 64, start: [0, 0, 0, 0], isNarrow: true)
+    let expected = w8a8MatMulReference(rows, rows, k: 64, start: [0, 0, 0, 0], isNarrow: isNarrow)
     for compute in try everyCompute() {
-      #expect(product(rows, rows, k: 64, isNarrow: true, on: compute).array == expected)
+      #expect(product(rows, rows, k: 64, isNarrow: isNarrow, on: compute).array == expected)
     }
     #expect(abs(expected[0] - 1) < 0.02)
   }

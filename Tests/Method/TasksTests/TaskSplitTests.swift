@@ -2,8 +2,9 @@ import Distillation
 import Domain
 import Formats
 import ModelTypes
-import Tasks
 import Testing
+
+@testable import Tasks
 
 @Suite("The split of a task's images")
 struct TaskSplitTests {
@@ -82,6 +83,16 @@ struct TaskSplitTests {
     let split = try sampler.split { _ in false }
     #expect(split.validation.count == validation && split.training.count == training)
     #expect(sampler.lookalikes == validation)
+  }
+
+  @Test("tells faint print on a white page from other print, but not from its recompressed copy")
+  func faintPages() {
+    func page(printAt start: Int, noise: Int = 0) -> Thumbnail {
+      let pixels = (0..<768).map { 255 - ((start..<start + 48) ~= $0 ? 15 : 0) - $0 % 2 * noise }
+      return Thumbnail(Image(width: 16, height: 16, pixels: pixels.map { UInt8($0) }))
+    }
+    #expect(!page(printAt: 96).resembles(page(printAt: 240)))
+    #expect(page(printAt: 96).resembles(page(printAt: 96, noise: 3)))
   }
 
   /// Ten scenes with 16 images each, named `clipSCENE_NUMBER_rgb.png`.

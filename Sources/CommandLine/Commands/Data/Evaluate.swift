@@ -51,6 +51,12 @@ struct Evaluate: AsyncParsableCommand {
   var conversation: String?
   @Option(help: "The folder in which answers are saved.")
   var answers = "."
+  @Option(
+    help: ArgumentHelp(
+      "Cache image features in this folder, which may take a quarter of the free disk space.",
+      discussion: "Models with the same vision tower, such as students, encode each image once.",
+      valueName: "folder"))
+  var features: String?
   @OptionGroup var computing: ComputeOptions
   @OptionGroup var facts: FactOptions
 
@@ -109,7 +115,8 @@ struct Evaluate: AsyncParsableCommand {
     _ path: String, named name: String, _ set: Datasets.EvaluationSet, _ questions: String
   ) async throws -> [ScoredAnswers] {
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
-    let model = try EvaluatedModel(path, template: conversation, computing.options, terminal)
+    let model = try EvaluatedModel(
+      path, template: conversation, features: features, computing.options, terminal)
     let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
     let given = try await model.answer(
       set, as: name, system: systemPrompt, maxTokens: maxTokens, to: file)
