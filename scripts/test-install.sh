@@ -49,7 +49,8 @@ for package in "$dist"/comd-*.whl "$dist"/comd_*.deb; do
   # Only now, because curl brings libraries that comd's package might lack.
   inside 0 'apt-get install -y --no-install-recommends curl'
   inside 1000 'PYTHONPATH=/opt/scripts python3 -m unittest discover -s /opt/python/tests \
-    -k the_tutorial 2>&1 | tee result; grep -q "^Ran 1 test" result; grep -qx OK result'
+    -p test_documents.py -k the_tutorial 2>&1 | tee result
+    grep -q "^Ran 1 test" result; grep -qx OK result'
   echo "$name: $(megabytes "$package") MB, $size MB installed; $installing s to install," \
     "$answering s until a trained student has answered; the tutorial passes"
 done
