@@ -283,7 +283,7 @@ def all_reduce(workers, mebibytes, plain=False):
         workers,
         [
             Side(OURS, "allreduce", ["f32"], options + ["--plain"] * plain),
-            Side("gloo", "gloo_allreduce.py", ["f32"], options, 1 if plain else 0.75),
+            Side("gloo", "gloo_allreduce.py", ["f32"], options, 2 if plain else 1.2),
         ],
         runs=15,
         processes=workers,
