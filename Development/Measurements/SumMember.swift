@@ -98,8 +98,7 @@ public actor SumMember {
 
   private func sum(_ vector: FloatBuffer, attempt: UInt64) async throws {
     await exchange.begin(
-      .pretraining, vector, rollbackGeneration: 0, gradientFormat: gradientFormat, momentCount: 0,
-      step: 0)
+      .pretraining, vector, rollbackGeneration: 0, gradientFormat: gradientFormat, step: 0)
     let all = Array(0..<membersCount)
     let shards = shardCount(of: vector.count)
     let plan = StepPlan(

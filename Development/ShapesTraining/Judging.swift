@@ -6,9 +6,9 @@ public import Shapes
 /// scores differ. The answer with the higher oracle score should win.
 public func judging(
   _ items: [WorldQuestion], teacher: [String], student: [String], judge: AnsweringModel,
-  _ prompts: PromptSet, temperature: Double = 0.5
+  _ prompts: PromptSet, temperature: Double = 0.5, addingTo earlier: JudgeCheck = JudgeCheck()
 ) throws -> JudgeCheck {
-  var result = JudgeCheck()
+  var result = earlier
   let differing = items.indices.filter { index in
     let (scene, truth) = (items[index].scene, items[index].exercise.answer)
     return scene.score(teacher[index], truth: truth) != scene.score(student[index], truth: truth)

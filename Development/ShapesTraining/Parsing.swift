@@ -163,3 +163,22 @@ private func reference(_ text: String) -> Reference? {
   default: return nil
   }
 }
+
+/// A word or a blank of a wording.
+enum WordingPart: Hashable {
+  case word(String)
+  case blank(Int)
+}
+
+/// The wordings of all kinds, split into parts once.
+let wordings: [QuestionKind: [[WordingPart]]] = Dictionary(
+  uniqueKeysWithValues: QuestionKind.allCases.map { kind in
+    (kind, kind.wordings.map { $0.split(separator: " ").map(part) })
+  })
+
+private func part(_ word: Substring) -> WordingPart {
+  guard word.first == "{", let number = Int(word.dropFirst().dropLast()) else {
+    return .word(String(word))
+  }
+  return .blank(number)
+}

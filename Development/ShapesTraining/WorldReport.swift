@@ -63,8 +63,8 @@ extension WorldBuild {
       let pupil = try AnsweringModel(model: weak, encoder: encoder)
       students.append(graded(items, try pupil.answers(to: items, prompts)))
       let answers = try pupil.answers(to: items, prompts, temperature: 0.5)
-      judged.add(
-        try judging(items, teacher: said, student: answers, judge: answering, prompts))
+      judged = try judging(
+        items, teacher: said, student: answers, judge: answering, prompts, addingTo: judged)
     }
     let asked = try asking(items, teacher: answering, prompts)
     return WorldReport(

@@ -111,7 +111,7 @@ extension Simulator {
     let gradientFormat = local.plan.arguments.gradientFormat
     local.member = ExchangeStateMachine(
       grid: simulatedGrid, rollbackGeneration: local.plan.rollbackGeneration,
-      gradientFormat: gradientFormat, momentCount: 2, step: local.plan.baseStep
+      gradientFormat: gradientFormat, step: local.plan.baseStep
     ) { first, others, _ in
       others.reduce(first) { sum, other in zip(sum, other).map { gradientFormat.rounded($0 + $1) } }
     }

@@ -54,21 +54,16 @@ package struct Reporter: Sendable {
 
 /// Sends the updates of one phase.
 package struct ProgressMeter: Sendable {
-  fileprivate var first: ProgressUpdate
+  fileprivate let first: ProgressUpdate
   fileprivate let send: EventHandler
   private let start = ContinuousClock.now
 
-  package func update(_ completed: Int) { report(completed, isFinal: false) }
-  /// For a phase whose total is a forecast.
-  package func update(_ completed: Int, of total: Int, isFinal: Bool = false) {
-    var meter = self
-    meter.first.total = total
-    meter.report(completed, isFinal: isFinal)
-  }
-  package func finish(_ completed: Int) { report(completed, isFinal: true) }
+  package func finish(_ completed: Int) { update(completed, isFinal: true) }
 
-  private func report(_ completed: Int, isFinal: Bool) {
+  /// - Parameter total: for a phase whose total is a forecast.
+  package func update(_ completed: Int, of total: Int? = nil, isFinal: Bool = false) {
     var update = first
+    update.total = total ?? first.total
     (update.completed, update.isFinal, update.elapsed) = (completed, isFinal, .now - start)
     send(.progress(update))
   }

@@ -100,7 +100,7 @@ struct ClassifierProber: Prober {
     }
     requestPlan = recipe.selectsInProbing && iteration < method.iterations ? input.requestPlan : nil
     asked = recipe.validationImages
-    compute = try Compute(threads: min(256, availableProcessors()))
+    compute = try Compute(threads: defaultThreads())
   }
 
   mutating func advance(without failed: Set<Digest>) throws -> ProbeStep {

@@ -16,9 +16,7 @@ extension ClusterSettings {
     fetchWeights: @escaping @Sendable (ClassifierSettings.Encoder) throws -> String
   ) -> any RecipeIO {
     guard let task else { return CompetitiveIO() }
-    var io = TaskIO(task, in: self)
-    io.fetchWeights = fetchWeights
-    return io
+    return TaskIO(task: task, settings: self, fetchWeights: fetchWeights)
   }
 }
 

@@ -16,10 +16,6 @@ struct TaskIO: RecipeIO {
   let settings: ClusterSettings
   var fetchWeights: @Sendable (ClassifierSettings.Encoder) throws -> String = { $0.model }
 
-  init(_ task: TaskSettings, in settings: ClusterSettings) {
-    (self.task, self.settings) = (task, settings)
-  }
-
   var pinnedFiles: [InputFiles] {
     task.labels.filter { labelFolder($0) != $0 }.enumerated().map {
       InputFiles("task.labels.\($0)", "labels", $1)

@@ -29,7 +29,7 @@ package final class TaskPreview: Sendable {
     throws
   {
     guard let task = settings.task else { preconditionFailure("a preview needs a task") }
-    let io = TaskIO(task, in: settings)
+    let io = TaskIO(task: task, settings: settings)
     var own = log
     if isQuiet { own.logLevel = .error }
     let preparation = try Preparation(settings, io: io, runFolder: runFolder, log: own)

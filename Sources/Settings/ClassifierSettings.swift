@@ -95,15 +95,13 @@ func readClassifier(_ section: Section, _ places: PathResolver) -> ClassifierSet
   let single = section.entry("encoder")?.node.scalar?.string
   if single == ClassifierSettings.automatic { return ClassifierSettings() }
   let names = single.map { [$0] } ?? section.texts("encoder")
-  let (encoders, line) = (
-    names.map { ClassifierSettings.Encoder($0, from: places.folder) }, section.line(of: "encoder")
-  )
+  let encoders = names.map { ClassifierSettings.Encoder($0, from: places.folder) }
   if !(1...16).contains(names.count) {
-    section.note(.conflict("expected auto, or 1 to 16 encoders"), "encoder", line: line)
+    section.note(.conflict("expected auto, or 1 to 16 encoders"), "encoder")
   }
   for encoder in encoders where encoder.hubName == nil && places.inputs == .mustExist {
     if FileManager.default.fileExists(atPath: encoder.model) { continue }
-    section.note(.notFound(path: encoder.model), "encoder", line: line)
+    section.note(.notFound(path: encoder.model), "encoder")
   }
   return ClassifierSettings(encoders)
 }

@@ -9,7 +9,7 @@ public import Domain
 public struct ClusterSettings: Hashable, Sendable {
   /// The run's name: letters, digits, `.`, `_` and `-`.
   public var run: String
-  public var coordinator: CoordinatorSettings
+  public var coordinator = CoordinatorSettings()
   public var models: ModelsSettings
   /// If set, the student is a classifier, and `models.student` has only its precision.
   public var classifier: ClassifierSettings?
@@ -36,7 +36,7 @@ public struct ClusterSettings: Hashable, Sendable {
   public var turns = TurnHandling.context
   public var answers = AnswerSource.teacher
   public var filters = FilterSettings()
-  public var maxTokens: TokenLimits
+  public var maxTokens = TokenLimits()
   /// Pretraining; trains the projector unless `trainable` says otherwise.
   public var pretrain: TrainingArguments
   /// If set, pretraining distills the student's vision encoder, on the images of the instructions.
@@ -48,26 +48,19 @@ public struct ClusterSettings: Hashable, Sendable {
   public var minSteps = MinSteps()
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
-  public var timing: TimingSettings
-  public var evaluate: [EvaluationSettings]
+  public var timing = TimingSettings()
+  public var evaluate: [EvaluationSettings] = []
 
   /// Settings with the given models and data, and defaults for everything else.
   public init(
-    run: String = "comd", coordinator: CoordinatorSettings = CoordinatorSettings(),
-    models: ModelsSettings, data: DataSettings, method: Method = Method(),
-    evaluate: [EvaluationSettings] = []
+    run: String = "comd", models: ModelsSettings, data: DataSettings, method: Method = Method()
   ) {
     self.run = run
-    self.coordinator = coordinator
     self.models = models
     self.data = data
     self.method = method
-    maxTokens = TokenLimits()
     pretrain = Self.pretrainDefault(seed: method.seed)
     finetune = Self.finetuneDefault(seed: method.seed)
-    prompts = nil
-    timing = TimingSettings()
-    self.evaluate = evaluate
   }
 
   /// The model configured for a role; nil if the teacher fills the role.

@@ -36,9 +36,7 @@ extension Int64 {
     }
     self = Int64(bytes)
   }
-}
 
-extension Int64 {
   /// The shortest string in binary units that round-trips through `init(writtenBytes:)`.
   public var writtenBytes: String {
     let units: [(Int64, String)] = [

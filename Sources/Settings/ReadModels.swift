@@ -45,7 +45,7 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool, task: 
   if endpoints[.student] != nil {
     section.note(
       .conflict("the student cannot be an endpoint: set `path` to a model folder or a GGUF file"),
-      "student", line: section.line(of: "student"))
+      "student")
   }
   guard let teacher, let student else { return nil }
   return NamedModels(
@@ -69,10 +69,10 @@ func readEncoderDistillation(_ section: Section, _ places: PathResolver, _ data:
   -> EncoderDistillationSettings?
 {
   let key = "encoder_teacher"
-  guard let entry = section.entry(key) else { return nil }
+  guard section.entry(key) != nil else { return nil }
   if data?.hasTextForPretraining == true {
     let problem = "pretraining uses either an encoder_teacher, or captions or conversations"
-    section.note(.conflict(problem + "; remove one"), key, line: entry.line)
+    section.note(.conflict(problem + "; remove one"), key)
   }
   let (path, hubName) = readModelPath(section, key, places)
   var settings = EncoderDistillationSettings(teacher: .teacher(path: path))
@@ -164,7 +164,7 @@ extension Section {
     else {
       note(
         .badValue(given: entry.node.shortText, allowed: "a mapping, as it is sent to the server"),
-        key, line: entry.line)
+        key)
       return nil
     }
     return String(decoding: data, as: UTF8.self)

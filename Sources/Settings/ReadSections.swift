@@ -70,7 +70,7 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
       settings.models = models.models
       // If the task is invalid, that has been reported.
       if let conflict, isTask == (settings.task != nil) {
-        root.note(.conflict(conflict), "models", line: root.line(of: "models"))
+        root.note(.conflict(conflict), "models")
       }
     } else if models.hasDefaultStudent, conflict == nil {
       settings.useClassifier(ClassifierSettings())
@@ -81,10 +81,8 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
 }
 
 private func refuseInTask(_ section: Section, _ keys: String...) {
-  for key in keys {
-    guard let entry = section.entry(key) else { continue }
-    section.note(
-      .conflict("a run with a `task` does not use it; remove one"), key, line: entry.line)
+  for key in keys where section.entry(key) != nil {
+    section.note(.conflict("a run with a `task` does not use it; remove one"), key)
   }
 }
 
@@ -100,19 +98,15 @@ private func readCoordinator(_ section: Section) -> CoordinatorSettings {
   section.take("bulk", .zeroMQ, into: &coordinator.bulk)
   section.take("dashboard", .dashboard, into: &coordinator.dashboard)
   section.take("journal", .bytesOrNone, into: &coordinator.journalBytesMax)
-  let ports = [
-    ("bulk", coordinator.bulk.port, ["control": coordinator.control.port]),
-    (
-      "dashboard", coordinator.dashboard?.port ?? 0,
-      ["control": coordinator.control.port, "bulk": coordinator.bulk.port]
-    ),
+  let (control, bulk) = (coordinator.control.port, coordinator.bulk.port)
+  let dashboard = coordinator.dashboard?.port ?? 0
+  let pairs = [
+    ("bulk", bulk, "control", control),
+    ("dashboard", dashboard, "bulk", bulk),
+    ("dashboard", dashboard, "control", control),
   ]
-  for (key, port, others) in ports where port != 0 {
-    for (other, taken) in others.sorted(by: { $0.key < $1.key }) where taken == port {
-      section.note(
-        .conflict("port \(port) is also that of \(other); each needs its own"), key,
-        line: section.line(of: key))
-    }
+  for (key, port, other, taken) in pairs where port != 0 && port == taken {
+    section.note(.conflict("port \(port) is also that of \(other); each needs its own"), key)
   }
   return coordinator
 }
@@ -124,24 +118,18 @@ private func readData(_ section: Section, _ places: PathResolver, generates: Boo
   let resolver = generates ? PathResolver(folder: places.folder, inputs: .unchecked) : places
   let instructions = isTask ? "" : resolver.path(section, "instructions", required: true)
   let images = places.path(section, "images", required: true)
-  let captions = places.path(section, "captions")
-  let conversations = places.path(section, "conversations")
-  if captions != nil, conversations != nil {
+  var data = DataSettings(instructions: instructions ?? "", images: images ?? "")
+  data.captions = places.path(section, "captions")
+  data.conversations = places.path(section, "conversations")
+  if data.captions != nil, data.conversations != nil {
     section.note(
       .conflict("projector pretraining uses either captions or conversations; remove one"),
-      "conversations", line: section.line(of: "conversations"))
+      "conversations")
   }
-  let instructionsLimit = section.value("max_instructions", .integer(1...1_000_000_000))
-  let captionsLimit = section.value("max_captions", .integer(1...1_000_000_000))
-  let validation = section.value("validation_size", .integer(0...1_000_000))
-  guard let instructions, let images else { return nil }
-  var data = DataSettings(instructions: instructions, images: images)
-  data.captions = captions
-  data.conversations = conversations
-  data.instructionsLimit = instructionsLimit
-  data.captionsLimit = captionsLimit
-  data.validationSize = validation
-  return data
+  data.instructionsLimit = section.value("max_instructions", .integer(1...1_000_000_000))
+  data.captionsLimit = section.value("max_captions", .integer(1...1_000_000_000))
+  data.validationSize = section.value("validation_size", .integer(0...1_000_000))
+  return instructions == nil || images == nil ? nil : data
 }
 
 /// Every other key is about the judge, the augmentor or sampling; `Section.close` reports it.
@@ -187,7 +175,7 @@ private func readMethod(_ section: Section, into settings: inout ClusterSettings
   section.take("answers", .oneOf, into: &settings.answers)
   if method.paysJudge, settings.answers == .references {
     let problem = "max_teacher_requests cannot cover judging all references: set scores: agreement"
-    section.note(.conflict(problem), "answers", line: section.line(of: "answers"))
+    section.note(.conflict(problem), "answers")
   }
 }
 
@@ -225,9 +213,7 @@ private func readTraining(
   section.take("virtual_ranks", .integer(1...4_096), into: &arguments.virtualRanks)
   section.take("save_steps", .integer(1...1_000_000), into: &arguments.checkpointEvery)
   section.take("gradient_checkpointing", .flag, into: &arguments.gradientCheckpointing)
-  section.take(
-    "optimizer_replicas", .integer(0...64), into: &arguments.optimizerReplicas
-  )
+  section.take("optimizer_replicas", .integer(0...64), into: &arguments.optimizerReplicas)
   section.take("gradient_dtype", .oneOf, into: &arguments.gradientFormat)
   return arguments
 }
@@ -240,11 +226,11 @@ private func readPretraining(_ section: Section, _ distillsEncoder: Bool, seed: 
   let arguments = readTraining(section, defaults: defaults(seed))
   if distillsEncoder, arguments.trained != .visionAndProjector {
     let problem = "with an encoder_teacher, set trainable: vision-and-projector, or remove it"
-    section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
+    section.note(.conflict(problem), "trainable")
   }
-  if let entry = section.entry("lora") {
+  if section.entry("lora") != nil {
     let problem = "projector pretraining does not support LoRA; put lora under finetune"
-    section.note(.conflict(problem), "lora", line: entry.line)
+    section.note(.conflict(problem), "lora")
   }
   return arguments
 }
@@ -267,7 +253,7 @@ private func readFineTuning(_ section: Section, into settings: inout ClusterSett
     section.take("save_bf16", .flag, into: &defaults.savesBF16)
     if isExternal, defaults.stopsEarly {
       let problem = "an external trainer does not report its validation loss; set it to false"
-      section.note(.conflict(problem), "early_stopping", line: section.line(of: "early_stopping"))
+      section.note(.conflict(problem), "early_stopping")
     }
   }
   settings.finetune = readTraining(section, defaults: defaults)
@@ -281,7 +267,7 @@ private func readFineTuning(_ section: Section, into settings: inout ClusterSett
     let problem =
       "LoRA trains the projector and the adapters: set trainable: projector-and-language,"
       + " or remove lora"
-    section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
+    section.note(.conflict(problem), "trainable")
   }
 }
 
@@ -322,7 +308,7 @@ private func readTiming(_ section: Section) -> TimingSettings {
   ]
   for (key, time, other, least) in order where time < least {
     let problem = "\(time.written) is less than \(other), \(least.written); increase it"
-    section.note(.conflict(problem), key, line: section.line(of: key))
+    section.note(.conflict(problem), key)
   }
   return timing
 }

@@ -21,27 +21,19 @@ extension ClusterSettings {
   public static func load(
     file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> ClusterSettings {
-    let problem: String
-    do {
-      guard isFile(file) || !FileManager.default.fileExists(atPath: file) else {
-        throw SettingsError(problems: [
-          SettingsProblem(file: file, line: 0, key: "", kind: .unreadable("a file is expected"))
-        ])
-      }
-      let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: file))
-      let data = try handle.read(upToCount: fileBytesMax + 1) ?? Data()
-      if data.count <= fileBytesMax, let text = String(data: data, encoding: .utf8) {
-        return try parse(text, file: file, inputs: inputs)
-      }
-      problem = "expected UTF-8 text of at most \(fileBytesMax) bytes"
-    } catch let error as SettingsError {
-      throw error
-    } catch {
-      let problem = SettingsProblem(file: file, line: 0, key: "", kind: .notFound(path: file))
-      throw SettingsError(problems: [problem])
+    func failure(_ kind: SettingsProblem.Kind) -> SettingsError {
+      SettingsError(problems: [SettingsProblem(file: file, line: 0, key: "", kind: kind)])
     }
-    let kind = SettingsProblem.Kind.syntax(problem)
-    throw SettingsError(problems: [SettingsProblem(file: file, line: 0, key: "", kind: kind)])
+    guard isFile(file) || !FileManager.default.fileExists(atPath: file) else {
+      throw failure(.unreadable("a file is expected"))
+    }
+    guard let handle = try? FileHandle(forReadingFrom: URL(fileURLWithPath: file)),
+      let data = try? handle.read(upToCount: fileBytesMax + 1) ?? Data()
+    else { throw failure(.notFound(path: file)) }
+    guard data.count <= fileBytesMax, let text = String(data: data, encoding: .utf8) else {
+      throw failure(.syntax("expected UTF-8 text of at most \(fileBytesMax) bytes"))
+    }
+    return try parse(text, file: file, inputs: inputs)
   }
 
   /// Parses and validates the text of a config file. `file` appears in error messages, and relative
@@ -117,9 +109,9 @@ struct PathResolver {
     let path = resolved(written)
     if written.prefixMatch(of: /https?:\/\//) != nil {
       let given = RedactedURL(written).description
-      section.note(.badValue(given: given, allowed: "a path"), key, line: section.line(of: key))
+      section.note(.badValue(given: given, allowed: "a path"), key)
     } else if inputs == .mustExist, !FileManager.default.fileExists(atPath: path) {
-      section.note(.notFound(path: path), key, line: section.line(of: key))
+      section.note(.notFound(path: path), key)
     }
     return path
   }

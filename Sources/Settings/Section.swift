@@ -53,9 +53,6 @@ final class Section {
     return entries.first { $0.key == key }?.entry
   }
 
-  /// The line of a key, or of the section when the key is absent.
-  func line(of key: String) -> Int { entries.first { $0.key == key }?.entry.line ?? line }
-
   /// The value of an optional scalar; nil when it is absent or invalid. Invalid values are
   /// reported.
   func value<Value>(_ key: String, _ parser: ValueParser<Value>) -> Value? {
@@ -89,8 +86,7 @@ final class Section {
   func list<Value>(_ key: String, _ reading: (Section) -> Value) -> [Value] {
     guard let entry = entry(key), !entry.node.isEmptyScalar else { return [] }
     guard let items = entry.node.sequence else {
-      let given = entry.node.shortText
-      note(.badValue(given: given, allowed: "a list of mappings"), key, line: entry.line)
+      note(.badValue(given: entry.node.shortText, allowed: "a list of mappings"), key)
       return []
     }
     return items.enumerated().map { index, item in
@@ -104,12 +100,11 @@ final class Section {
     guard let entry = entry(key) else { return nil }
     let allowed = "a list of \(count), each \(parser.allowed)"
     guard let items = entry.node.sequence, items.count == count else {
-      note(.badValue(given: entry.node.shortText, allowed: allowed), key, line: entry.line)
+      note(.badValue(given: entry.node.shortText, allowed: allowed), key)
       return nil
     }
     let values = items.enumerated().compactMap { index, item in
-      read(
-        item, parser, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
+      read(item, parser, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
     }
     return values.count == count ? values : nil
   }
@@ -118,8 +113,7 @@ final class Section {
   func texts(_ key: String) -> [String] {
     guard let entry = entry(key), !entry.node.isEmptyScalar else { return [] }
     guard let items = entry.node.sequence else {
-      let given = entry.node.shortText
-      note(.badValue(given: given, allowed: "a list of strings"), key, line: entry.line)
+      note(.badValue(given: entry.node.shortText, allowed: "a list of strings"), key)
       return []
     }
     return items.enumerated().compactMap { index, item in
@@ -132,7 +126,7 @@ final class Section {
     guard let entry = entry(key) else { return nil }
     guard let items = entry.node.sequence, !items.isEmpty else {
       let words = "a list of one or more of: " + allowed.joined(separator: ", ")
-      note(.badValue(given: entry.node.shortText, allowed: words), key, line: entry.line)
+      note(.badValue(given: entry.node.shortText, allowed: words), key)
       return nil
     }
     let words = items.enumerated().compactMap { index, item -> String? in
@@ -146,8 +140,9 @@ final class Section {
     return words.count == items.count ? words : nil
   }
 
-  func note(_ kind: SettingsProblem.Kind, _ key: String, line: Int) {
-    log.note(kind, line: line, key: path(to: key))
+  /// Reports a problem at the line of its key, or of the section when the key is absent.
+  func note(_ kind: SettingsProblem.Kind, _ key: String) {
+    log.note(kind, line: entries.first { $0.key == key }?.entry.line ?? line, key: path(to: key))
   }
 
   /// Reports unknown keys.
@@ -157,14 +152,14 @@ final class Section {
         nearest: nearest(to: key, among: asked), allowed: asked)
       // Without a space after the colon, the value, perhaps a secret, is part of the key.
       let name = String(key.prefix { $0 != ":" })
-      note(kind, name == key ? key : name + ":…", line: entry.line)
+      log.note(kind, line: entry.line, key: path(to: name == key ? key : name + ":…"))
     }
   }
 
   private static let allowed = "a mapping of keys to values"
 
   private func noteMissing(_ key: String, allowed: String) {
-    if !isStandIn { note(.missing(allowed: allowed), key, line: line) }
+    if !isStandIn { note(.missing(allowed: allowed), key) }
   }
 
   private func standIn(path: String, line: Int) -> Section {
@@ -188,9 +183,7 @@ final class Section {
   private func read<Value>(_ node: Node, _ parser: ValueParser<Value>, line: Int, key: String)
     -> Value?
   {
-    if let text = node.scalar?.string, let value = parser.read(text) {
-      return value
-    }
+    if let text = node.scalar?.string, let value = parser.read(text) { return value }
     let given = node.scalar.flatMap { parser.redacted?($0.string) } ?? node.shortText
     log.note(.badValue(given: given, allowed: parser.allowed), line: line, key: key)
     return nil

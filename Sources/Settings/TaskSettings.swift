@@ -148,9 +148,7 @@ extension ClusterSettings {
 func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   let prompt = section.required("prompt", .text)
   var answer = ImageTask.AnswerType.text
-  func note(_ problem: String, _ key: String) {
-    section.note(.conflict(problem), key, line: section.line(of: key))
-  }
+  func note(_ problem: String, _ key: String) { section.note(.conflict(problem), key) }
   if section.entry("choices") != nil {
     do { answer = .choice(try Choices(section.texts("choices"))) } catch {
       note("\(error)", "choices")

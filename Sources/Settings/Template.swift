@@ -147,7 +147,7 @@ extension ClusterSettings {
     # model's weights and merged at the end; this requires trainable: projector-and-language.
     finetune:
     \(text(of: finetune))
-    \(lines(of: finetune.adapters))
+    \(commentedLoRA)
 
     # A folder of files that override the built-in prompts: judge.txt, preference.txt,
     # augmentor.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first four, {image}
@@ -198,13 +198,11 @@ extension ClusterSettings {
     arguments.members.map { "  \($0.key): \($0.value?.description ?? "")" }.joined(separator: "\n")
   }
 
-  private func lines(of adapters: LoRAConfig?) -> String {
-    let shown = adapters ?? LoRAConfig()
-    let targets = shown.orderedTargets.map(\.rawValue).joined(separator: ", ")
-    let mark = adapters == nil ? "# " : ""
+  private var commentedLoRA: String {
+    let lora = LoRAConfig()
     return """
-        \(mark)lora: { r: \(shown.rank), lora_alpha: \(shown.alpha),
-        \(mark)        target_modules: [\(targets)] }
+        # lora: { r: \(lora.rank), lora_alpha: \(lora.alpha),
+        #         target_modules: [\(lora.orderedTargets.map(\.rawValue).joined(separator: ", "))] }
       """
   }
 }

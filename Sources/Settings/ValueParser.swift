@@ -25,15 +25,7 @@ extension ValueParser<String> {
   /// A name that is safe in file names, tables and addresses.
   static let name = ValueParser(allowed: "1 to 64 letters, digits, '.', '_' or '-', no '.' first") {
     text in
-    let fits = text.utf8.allSatisfy { byte in
-      switch byte {
-      case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-        UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "_"),
-        UInt8(ascii: "-"):
-        true
-      case _: false
-      }
-    }
+    let fits = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
     return fits && (1...64).contains(text.utf8.count) && !text.hasPrefix(".") ? text : nil
   }
 }
@@ -47,13 +39,7 @@ extension ValueParser<Int> {
 }
 
 extension ValueParser<Bool> {
-  static let flag = ValueParser(allowed: "true or false") { text in
-    switch text {
-    case "true": true
-    case "false": false
-    default: nil
-    }
-  }
+  static let flag = ValueParser(allowed: "true or false") { Bool($0) }
 }
 
 extension ValueParser<UInt64> {
@@ -91,10 +77,7 @@ extension ValueParser<Double> {
 
 /// Digits, point and exponent only: no `nan`, no `inf`, no hexadecimal.
 private func decimal(_ text: String) -> Double? {
-  let plain = text.utf8.allSatisfy { byte in
-    (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "+-.eE".utf8.contains(byte)
-  }
-  return plain ? Double(text) : nil
+  text.allSatisfy { "0123456789+-.eE".contains($0) } ? Double(text) : nil
 }
 
 extension ValueParser<Duration> {

@@ -86,8 +86,7 @@ public struct Scene: Hashable, Sendable {
     switch random.below(10) {
     case 0: return .evaluation
     case 1, 2: return .run
-    case 3...9: return .building
-    case let other: preconditionFailure("0…9 expected, \(other) drawn")
+    default: return .building
     }
   }
 }

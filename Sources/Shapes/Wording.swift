@@ -1,7 +1,7 @@
 extension QuestionKind {
   /// The wordings of this kind, with blanks numbered like the query's arguments. They have few
   /// words in common, so that a reworded question is new by ROUGE-L, too.
-  var wordings: [String] {
+  package var wordings: [String] {
     switch self {
     case .sceneName:
       ["where was this picture taken ?", "which place is shown here ?", "name the kind of scene ."]
@@ -142,25 +142,6 @@ extension QuestionKind {
   }
 }
 
-/// A word or a blank of a wording.
-package enum WordingPart: Hashable {
-  case word(String)
-  case blank(Int)
-}
-
-/// The wordings of all kinds, split into parts once.
-package let wordings: [QuestionKind: [[WordingPart]]] = Dictionary(
-  uniqueKeysWithValues: QuestionKind.allCases.map { kind in
-    (kind, kind.wordings.map { $0.split(separator: " ").map(part) })
-  })
-
-private func part(_ word: Substring) -> WordingPart {
-  guard word.first == "{", let number = Int(word.dropFirst().dropLast()) else {
-    return .word(String(word))
-  }
-  return .blank(number)
-}
-
 extension Argument {
   var words: String {
     switch self {
@@ -205,13 +186,8 @@ public struct Question: Hashable, Sendable {
   public static let wordingsPerKind = 3
 
   public var text: String {
-    let arguments = query.arguments
-    let parts = wordings[query.kind]?[wording] ?? []
-    return parts.map { part in
-      switch part {
-      case .word(let word): word
-      case .blank(let number): arguments[number].words
-      }
-    }.joined(separator: " ")
+    query.arguments.enumerated().reduce(query.kind.wordings[wording]) { text, argument in
+      text.replacing("{\(argument.offset)}", with: argument.element.words)
+    }
   }
 }

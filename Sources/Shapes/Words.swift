@@ -37,20 +37,10 @@ public enum Shape: Int, CaseIterable, Hashable, Sendable {
 
   /// Whether the shape reaches the middle of each side of its bounding square, so that it can
   /// touch a neighbour there.
-  public var touches: Bool {
-    switch self {
-    case .circle, .square, .cross, .diamond: true
-    case .triangle: false
-    }
-  }
+  public var touches: Bool { self != .triangle }
 
   /// Whether a small object fits into a big one of this shape.
-  public var holds: Bool {
-    switch self {
-    case .circle, .square: true
-    case .triangle, .cross, .diamond: false
-    }
-  }
+  public var holds: Bool { self == .circle || self == .square }
 }
 
 /// The letters and digits that images show. The letter A is omitted: it reads like the article.
@@ -59,12 +49,7 @@ public enum Sign: Int, CaseIterable, Hashable, Sendable {
 
   public var word: String {
     switch self {
-    case .e: "e"
-    case .h: "h"
-    case .k: "k"
-    case .l: "l"
-    case .t: "t"
-    case .z: "z"
+    case .e, .h, .k, .l, .t, .z: "\(self)"
     case .two: "2"
     case .three: "3"
     case .four: "4"
@@ -91,12 +76,7 @@ public enum Form: Hashable, Sendable {
     }
   }
 
-  public var sign: Sign? {
-    switch self {
-    case .shape: nil
-    case .sign(let sign): sign
-    }
-  }
+  public var sign: Sign? { if case .sign(let sign) = self { sign } else { nil } }
 }
 
 /// One of the nine cells of an image.
@@ -154,14 +134,7 @@ public enum Direction: Int, CaseIterable, Hashable, Sendable {
   public var word: String { "\(self)" }
 
   /// Before a reference: `left of the circle`.
-  package var relation: String {
-    switch self {
-    case .left: "left of"
-    case .right: "right of"
-    case .above: "above"
-    case .below: "below"
-    }
-  }
+  package var relation: String { axis == .horizontal ? word + " of" : word }
 
   /// For a move: `one step up`.
   package var motion: String {

@@ -40,30 +40,27 @@ public func writeWorldData(
   }
   try write(instructions, folder + "/" + WorldFile.instructions)
 
-  var captions: [CaptionRecord] = []
+  var captions: [[String: String]] = []
   for number in 0..<captionCount {
     let scene = Scene.sample(from: split, using: &random)
     let name = String(format: "caption-%05d.png", number)
     try write(scene, images.appendingPathComponent(name))
-    captions.append(CaptionRecord(image: name, caption: scene.caption, scene: scene.code))
+    captions.append(["image": name, "caption": scene.caption, "scene": scene.code])
   }
   try write(captions, folder + "/" + WorldFile.captions)
 
-  var lines: [EvaluationRecord] = []
-  for item in evaluationQuestions(from: .evaluation, perKind: evaluationPerKind, seed: seed) {
-    let name = String(format: "evaluation-%05d.png", lines.count)
+  var text = Data()
+  let items = evaluationQuestions(from: .evaluation, perKind: evaluationPerKind, seed: seed)
+  for (number, item) in items.enumerated() {
+    let name = String(format: "evaluation-%05d.png", number)
     try write(item.scene, images.appendingPathComponent(name))
     let question = item.exercise.question
-    lines.append(
-      EvaluationRecord(
-        id: String(lines.count + 1), image: WorldFile.images + "/" + name, question: question.text,
-        answer: item.exercise.answer.text, category: question.query.kind.dimension.name,
-        scene: item.scene.code))
-  }
-  let encoder = jsonEncoder()
-  var text = Data()
-  for line in lines {
-    text.append(try encoder.encode(line))
+    let record: [String: String] = [
+      "id": "\(number + 1)", "image": "\(WorldFile.images)/\(name)", "question": question.text,
+      "answer": item.exercise.answer.text, "category": question.query.kind.dimension.name,
+      "scene": item.scene.code,
+    ]
+    text.append(try jsonEncoder().encode(record))
     text.append(UInt8(ascii: "\n"))
   }
   try text.write(to: URL(fileURLWithPath: folder + "/" + WorldFile.evaluation), options: .atomic)
@@ -86,21 +83,6 @@ private struct InstructionRecord: Encodable {
   var type: String
   var scene: String
   var conversations: [Message]
-}
-
-private struct CaptionRecord: Encodable {
-  var image: String
-  var caption: String
-  var scene: String
-}
-
-private struct EvaluationRecord: Encodable {
-  var id: String
-  var image: String
-  var question: String
-  var answer: String
-  var category: String
-  var scene: String
 }
 
 /// One record per task type, with the true answers, which a run does not train on.

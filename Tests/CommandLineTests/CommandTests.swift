@@ -10,7 +10,7 @@ import Testing
 private func commands(
   below root: any ParsableCommand.Type, path: [String] = []
 ) -> [(path: [String], command: any ParsableCommand.Type)] {
-  root.configuration.allSubcommands.flatMap { command in
+  root.configuration.subcommands.flatMap { command in
     let path = path + [command._commandName]
     return [(path, command)] + commands(below: command, path: path)
   }

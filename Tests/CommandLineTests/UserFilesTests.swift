@@ -25,7 +25,10 @@ struct UserFilesTests {
 
   @Test("are not confused with text or URLs on the command line")
   func text() {
-    let kept = ["--prompt", "~/a", "--prompt=a/../b", "--teacher", "http://h/a/../v1", "--json"]
+    let kept = [
+      "--prompt", "~/a", "--prompt=a/../b", "--system-prompt", "~/a", "--teacher",
+      "http://h/a/../v1", "--json",
+    ]
     #expect(withPathsResolved(kept + ["/a/../b", "--dir=/a/../b"]) == kept + ["/b", "--dir=/b"])
   }
 

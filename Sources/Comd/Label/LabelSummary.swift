@@ -26,10 +26,6 @@ package struct LabelSummary: Codable, Sendable {
   var costOfAll: Double?
   var student: String
 
-  init(_ certificates: [Certificate], student: String) {
-    (self.certificates, self.student) = (certificates, student)
-  }
-
   var images: Int { sources.values.reduce(0, +) }
 
   package func text(out: String) -> String {

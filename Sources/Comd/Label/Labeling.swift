@@ -101,7 +101,7 @@ package struct Labeling: Sendable {
         try await folder.certify(asking: connection.model)
       }
     }
-    var summary = LabelSummary(certified.map(\.certificate), student: student)
+    var summary = LabelSummary(certificates: certified.map(\.certificate), student: student)
     try out.replace(images: images) { try folder.write(certified, into: &summary, $0) }
     if let total = try store.ledger.totals()[.teacher] {
       summary.requests = total.usage.requests

@@ -19,7 +19,7 @@ public struct InferenceOptions: Hashable, Sendable {
   /// costs no accuracy.
   public var precision: Precision?
 
-  public init(threads: Int = availableProcessors(), precision: Precision? = nil) {
+  public init(threads: Int = defaultThreads(), precision: Precision? = nil) {
     (self.threads, self.precision) = (threads, precision)
   }
 

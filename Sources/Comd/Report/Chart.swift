@@ -45,7 +45,7 @@ func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double
   func x(_ speed: Double) -> Double {
     frame.left + log(1.2 * speed / left) / log(1.44 * right / left) * frame.plotWidth
   }
-  func tick(_ value: Double) -> String { String(format: "%.0f %%", 100 * value) }
+  let tick = wholePercent
   var body = frame.axis(upper: 1, tick: tick) + frame.draw(lines, x: x, upper: 1, tick: tick)
   for speed in (-2...8).flatMap({ power in [1, 2, 5].map { $0 * pow(10, Double(power)) } })
   where (left / 1.2...right * 1.2).contains(speed) {
@@ -152,6 +152,8 @@ private func figure(_ title: String, _ frame: ChartFrame, _ body: String, legend
     <div class="legend">\(names.joined())</div></figure>
     """
 }
+
+func wholePercent(_ share: Double) -> String { String(format: "%.0f %%", 100 * share) }
 
 /// The smallest of 1, 2, 2.5 and 5 times a power of ten that is not below the value.
 private func roundedUp(_ value: Double) -> Double {

@@ -37,9 +37,7 @@ struct LearningCurve {
     if let forecast, let last = lines[0].points.last {
       lines.append(ChartLine(name: "extrapolated", points: [last, (2 * last.x, forecast)]))
     }
-    let chart = lineChart("Agreement by the number of answers", lines, top: 1) {
-      String(format: "%.0f %%", 100 * $0)
-    }
+    let chart = lineChart("Agreement by the number of answers", lines, top: 1, tick: wholePercent)
     return """
       <h2>Would more answers help?</h2>
       <section class="charts">\(chart)<p>\(escaped(sentence ?? ""))</p></section>
@@ -56,6 +54,6 @@ struct LearningCurve {
     return "If this trend continues, twice as many answers (\(grouped(2 * last.answers))) would "
       + (gain < 1
         ? "add less than a point of agreement."
-        : String(format: "raise the agreement to roughly %.0f %%.", 100 * forecast))
+        : "raise the agreement to roughly \(wholePercent(forecast)).")
   }
 }

@@ -29,15 +29,8 @@ extension String {
   /// JSON with all control characters escaped; `JSONEncoder` escapes only the ASCII ones.
   package var escapedJSON: String {
     if !unicodeScalars.contains(where: \.isControl) { return self }
-    var escaped = ""
-    for scalar in unicodeScalars {
-      if scalar.isControl {
-        escaped += String(format: "\\u%04x", scalar.value)
-      } else {
-        escaped.unicodeScalars.append(scalar)
-      }
-    }
-    return escaped
+    return unicodeScalars.map { $0.isControl ? String(format: "\\u%04x", $0.value) : String($0) }
+      .joined()
   }
 }
 

@@ -81,21 +81,19 @@ private func instructionsToRepeat(_ settings: String) -> String {
 }
 
 private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
-  var facts: [(String, String)] = []
-  if let version = report.version { facts.append(("version", version)) }
-  if let kernelSet = report.kernelSet { facts.append(("kernels", kernelSet)) }
-  if let digest = report.configSha256 { facts.append(("settings", digest)) }
-  if let first = firstInstructionsText(report) { facts.append(("first instructions", first)) }
-  if let stage = pretrainingText(report) { facts.append(("pretraining", stage)) }
-  if let jobs = report.jobs { facts.append(("jobs", jobsText(jobs))) }
-  if let manifest {
-    facts += [("teacher", manifest.teacher), ("base student", manifest.student)]
-  }
-  if let student = report.student {
-    facts.append(("fine-tuned student", student.path))
-    if let weights = student.weightsSha256 { facts.append(("weights SHA-256", weights)) }
-  }
-  let rows = facts.map { "<dt>\(escaped($0.0))</dt><dd>\(escaped($0.1))</dd>" }
+  definitionList([
+    ("version", report.version), ("kernels", report.kernelSet), ("settings", report.configSha256),
+    ("first instructions", firstInstructionsText(report)), ("pretraining", pretrainingText(report)),
+    ("jobs", report.jobs.map(jobsText)),
+    ("teacher", manifest?.teacher), ("base student", manifest?.student),
+    ("fine-tuned student", report.student?.path),
+    ("weights SHA-256", report.student?.weightsSha256),
+  ])
+}
+
+/// Facts without a value are omitted.
+func definitionList(_ facts: [(String, String?)]) -> String {
+  let rows = facts.compactMap { key, text in text.map { "<dt>\(key)</dt><dd>\(escaped($0))</dd>" } }
   return "<dl>\(rows.joined())</dl>"
 }
 
@@ -109,8 +107,6 @@ private func charts(_ report: RunReport) -> [String] {
       })
   }
   let labels = iterations.map { "\($0.index)" }
-  let percentTick = { (value: Double) in String(format: "%.0f %%", value * 100) }
-  let countTick = { (value: Double) in short(value) }
   let first = report.evaluationRuns.first
   func accuracy(
     _ name: String, _ share: (RunReport.Evaluation) -> Double?
@@ -133,21 +129,21 @@ private func charts(_ report: RunReport) -> [String] {
   return [
     lineChart(
       "Accuracy by iteration, with 95 % confidence intervals", [student] + teacher, top: 1,
-      tick: percentTick),
-    lineChart("Accuracy by category", categories, top: 1, tick: percentTick),
+      tick: wholePercent),
+    lineChart("Accuracy by category", categories, top: 1, tick: wholePercent),
     lineChart(
       "Fine-tuning loss",
       [
         curve("first step") { $0.fineTuning?.lossFirst },
         curve("last step") { $0.fineTuning?.lossLast },
-      ], tick: countTick),
+      ], tick: short),
     barChart(
       "Instructions by difficulty", labels: labels,
       names: ["difficult", "easy", "unparsed"],
       values: iterations.map { iteration in
         let found = iteration.assessment
         return [found?.difficult, found?.easy, found?.unparsed].map { Double($0 ?? 0) }
-      }, tick: countTick),
+      }, tick: short),
     barChart(
       "Generated instructions", labels: labels,
       names: ["accepted", "too similar", "empty", "malformed"],
@@ -156,11 +152,11 @@ private func charts(_ report: RunReport) -> [String] {
         return [
           found?.accepted, found?.rejectedRougeL, found?.rejectedEmpty, found?.rejectedForm,
         ].map { Double($0 ?? 0) }
-      }, tick: countTick),
+      }, tick: short),
     barChart(
       "Pool sizes", labels: labels, names: ["tuning pool (this iteration)", "cache pool (total)"],
       values: iterations.map { [$0.pools?.tuning, $0.pools?.cache].map { Double($0 ?? 0) } },
-      tick: countTick),
+      tick: short),
   ].filter { !$0.isEmpty }
 }
 

@@ -71,12 +71,10 @@ extension Verdict {
 
 /// An image with facts about it; those without a value are omitted.
 func imageCard(_ image: [UInt8]?, name: String, _ facts: [(String, String?)]) -> String {
-  let rows = facts.compactMap { key, value in value.map { "<dt>\(key)</dt><dd>\(escaped($0))</dd>" }
-  }
-  return """
-    <figure>\(image.map { imageTag($0, alt: name) } ?? "")\
-    <figcaption>\(escaped(name))</figcaption><dl>\(rows.joined())</dl></figure>
-    """
+  """
+  <figure>\(image.map { imageTag($0, alt: name) } ?? "")\
+  <figcaption>\(escaped(name))</figcaption>\(definitionList(facts))</figure>
+  """
 }
 
 /// - Parameter bytes: a PNG or JPEG file.

@@ -53,7 +53,8 @@ extension ClusterSettings {
       if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
       guard model.usesDefaultPrecision, !isExternal(role) else { return }
       let fastest = defaultPrecision(ofModel: model.path, allows8Bit: role != .student)
-      model.precision = try store?.pinnedPrecision(of: role, unlessStarted: fastest) ?? fastest
+      model.precision =
+        try store?.pinnedPrecision(named: role.rawValue, unlessStarted: fastest) ?? fastest
       if role == .student, task != nil {
         // A task's student is validated in the precision in which it will be used.
         let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
@@ -121,7 +122,7 @@ extension ClusterSettings {
       fastestPrecision(allows8Bit: false), fastestPrecision(allows8Bit: true)
     )
     models.student.precision =
-      try store?.pinnedPrecision(of: .student, unlessStarted: training) ?? training
+      try store?.pinnedPrecision(named: "student", unlessStarted: training) ?? training
     models.student.usesDefaultPrecision = false
     return try store?.pinnedPrecision(named: "answering", unlessStarted: answering)
   }
@@ -145,10 +146,6 @@ extension ClusterSettings {
 extension RunStore {
   /// The precision of a model for which none is configured. A run that has not started stores
   /// `fastest`.
-  func pinnedPrecision(of role: ModelRole, unlessStarted fastest: Precision) throws -> Precision {
-    try pinnedPrecision(named: role.rawValue, unlessStarted: fastest)
-  }
-
   fileprivate func pinnedPrecision(named use: String, unlessStarted fastest: Precision) throws
     -> Precision
   {

@@ -220,8 +220,7 @@ extension RunOptions {
       reporter.warning("\(path), which had labels for \(run), is gone")
     }
     settings.task?.labels = task.labels.filter(exists)
-    settings.coordinator =
-      ClusterSettings(task: task, models: settings.models, data: settings.data).coordinator
+    settings.coordinator = CoordinatorSettings()
     if !images.isEmpty { settings.data.images = absolutePath(images) }
     var endpoint = settings.endpoints[.teacher]
     var teacher = teacher

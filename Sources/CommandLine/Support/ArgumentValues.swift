@@ -5,7 +5,8 @@ import Locations
 
 /// The flags whose values are text. Any other value may be a path.
 private let textFlags: Set = [
-  "--prompt", "--choices", "--system", "--image-token", "--teacher-model", "--served-model-name",
+  "--prompt", "--choices", "--recall", "--system-prompt", "--image-token", "--teacher-model",
+  "--teacher-extra-body", "--served-model-name",
 ]
 
 /// The arguments with paths as the shell means them. Shells do not expand `~` in `--dir=~/run`, and

@@ -53,6 +53,11 @@ package struct FactOptions: ParsableArguments {
   package var json = false
 
   package init() {}
+
+  /// Prints a result in the chosen form.
+  func show(_ value: some Encodable, or text: @autoclosure () -> String) throws {
+    if json { try printJSON(value) } else { printFact(text()) }
+  }
 }
 
 /// Options for commands that operate on an existing run.
@@ -69,19 +74,19 @@ struct RunFolderOption: ParsableArguments {
   }
 }
 
-/// Checks the range of a numeric option; the message names the option and the range.
+/// Checks the range of a numeric option, if given; the message names the option and the range.
 package func require<Number: Comparable>(
-  _ option: String, _ value: Number, in range: ClosedRange<Number>
+  _ option: String, _ value: Number?, in range: ClosedRange<Number>
 ) throws {
-  if !range.contains(value) {
+  if let value, !range.contains(value) {
     throw ValidationError(
       "\(option) takes \(range.lowerBound) to \(range.upperBound), \(value) given.")
   }
 }
 
-/// Checks that the file or folder named by an option exists.
-package func requireFile(_ option: String, _ path: String) throws {
-  if !FileManager.default.fileExists(atPath: path) {
+/// Checks that the file or folder named by an option exists, if the option is given.
+package func requireFile(_ option: String, _ path: String?) throws {
+  if let path, !FileManager.default.fileExists(atPath: path) {
     throw ValidationError("\(option): there is no file or folder '\(path)'.")
   }
 }

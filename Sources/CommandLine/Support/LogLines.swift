@@ -40,7 +40,7 @@ final class LogFile: Sendable {
 
 /// A logger for a service that is being benchmarked: warnings and errors only.
 package func makeQuietLogger(_ label: String) -> Logger {
-  var logger = Logger(label: label) { LogLines(label: $0) }
+  var logger = makeLogger(label)
   logger.logLevel = .warning
   return logger
 }

@@ -19,11 +19,6 @@ extension StatusReport {
 ///
 /// - Parameter rows: the height of the page; workers that do not fit are only counted.
 func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [String] {
-  // Sanitized, so that text reported by a worker cannot inject lines.
-  statusLines(status, rows: rows, hasEvents: hasEvents).map(\.printableLine)
-}
-
-private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> [String] {
   var lines = ["run \(status.run): \(status.progressText)"]
   if let eta = status.runEtaSeconds, eta >= 1 {
     let end = Date().addingTimeInterval(eta).timeIntervalSince1970
@@ -53,8 +48,11 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   let tableRows = rows == .max ? Int.max : max(3, rows - lines.count - min(happened.count, 4) - 4)
   lines += workerLines(status.workers, rows: tableRows)
   let left = rows == .max ? Int.max : rows - lines.count - 3
-  if happened.isEmpty || left < 1 { return lines }
-  return lines + ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
+  if !happened.isEmpty, left > 0 {
+    lines += ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
+  }
+  // Sanitized, so that text reported by a worker cannot inject lines.
+  return lines.map(\.printableLine)
 }
 
 private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String] {

@@ -24,8 +24,8 @@ struct TaskOptions: ParsableArguments {
   var calibration = true
 
   func validate() throws {
-    if let schema { try requireFile("--schema", schema) }
-    if let maxTokens { try require("--max-new-tokens", maxTokens, in: 1...100_000) }
+    try requireFile("--schema", schema)
+    try require("--max-new-tokens", maxTokens, in: 1...100_000)
   }
 
   var choiceNames: [String]? {
@@ -127,9 +127,7 @@ struct FallbackOptions: ParsableArguments {
 
   func validate() throws {
     if let fallback, !Teacher(fallback).isEndpoint { try requireModel("--fallback", fallback) }
-    if let maxTeacherRequests {
-      try require("--max-teacher-requests", maxTeacherRequests, in: 1...1 << 40)
-    }
+    try require("--max-teacher-requests", maxTeacherRequests, in: 1...1 << 40)
     if fallback == nil, agreement != nil || teacherAnswers != nil {
       throw ValidationError("--agreement and --teacher-answers need --fallback.")
     }

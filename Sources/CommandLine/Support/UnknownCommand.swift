@@ -11,8 +11,7 @@ func unknownCommand(
 ) -> ComdError? {
   var command = root
   for word in arguments {
-    let configuration = command.configuration
-    let subcommands = configuration.allSubcommands
+    let subcommands = command.configuration.subcommands
     if subcommands.isEmpty || word.hasPrefix("-") || word == "help" { return nil }
     if let next = subcommands.first(where: { $0._commandName == word }) {
       command = next
@@ -24,11 +23,4 @@ func unknownCommand(
       "there is no command '\(word)'\(guess) there are: \(names.joined(separator: ", "))")
   }
   return nil
-}
-
-extension CommandConfiguration {
-  /// The subcommands of all groups, in the order of the help.
-  var allSubcommands: [any ParsableCommand.Type] {
-    ungroupedSubcommands + groupedSubcommands.flatMap(\.subcommands)
-  }
 }

@@ -14,7 +14,6 @@ public struct BlobFolder: Sendable {
   /// the last day are kept, because their transfer can be resumed.
   public init(path: String) throws(BlobError) {
     self.path = path
-    let temporary = path + "/incoming"
     try naming(path) {
       try makeFolder(temporary)
       for name in try FileManager.default.contentsOfDirectory(atPath: temporary) {
@@ -87,9 +86,7 @@ public struct BlobFolder: Sendable {
     if has(digest) { return digest }
     return try naming(path(digest)) {
       try store { file in
-        for start in stride(from: 0, to: bytes.count, by: chunkBytes) {
-          try file.write(bytes[start..<min(bytes.count, start + chunkBytes)])
-        }
+        try file.write(bytes)
         return digest
       }
     }
@@ -181,18 +178,7 @@ public struct BlobFolder: Sendable {
       let files = FileManager.default
       if files.fileExists(atPath: new) { try files.removeItem(atPath: new) }
       try makeFolder(new)
-      for file in manifest.files {
-        guard has(file.sha256) else { throw BlobError.missing(file.sha256) }
-        let target = new + "/" + file.path
-        try makeFolder((target as NSString).deletingLastPathComponent)
-        let blob = path(file.sha256)
-        switch layout {
-        case .references:
-          try files.createSymbolicLink(
-            atPath: target, withDestinationPath: URL(filePath: blob).standardizedFileURL.path)
-        case .files: try copy(file.sha256, to: target)
-        }
-      }
+      for file in manifest.files { try add(file, to: new, as: layout) }
       if files.fileExists(atPath: folder) { try files.removeItem(atPath: folder) }
       guard rename(new, folder) == 0 else { throw posixError(folder) }
     }
@@ -203,14 +189,23 @@ public struct BlobFolder: Sendable {
     let missing = try manifest.files.filter { file in
       let target = folder + "/" + file.path
       if !isThere(target) { return true }
-      guard try isCopy(target, of: file) else { throw BlobError.taken(path: target) }
+      guard fileSize(target) == file.size, try Digest(ofFile: target) == file.sha256 else {
+        throw BlobError.taken(path: target)
+      }
       return false
     }
-    for file in missing {
-      guard has(file.sha256) else { throw BlobError.missing(file.sha256) }
-      let target = folder + "/" + file.path
-      try makeFolder((target as NSString).deletingLastPathComponent)
-      try copy(file.sha256, to: target)
+    for file in missing { try add(file, to: folder, as: .files) }
+  }
+
+  private func add(_ file: ModelManifest.File, to folder: String, as layout: Layout) throws {
+    guard has(file.sha256) else { throw BlobError.missing(file.sha256) }
+    let target = folder + "/" + file.path
+    try makeFolder((target as NSString).deletingLastPathComponent)
+    switch layout {
+    case .references:
+      let blob = URL(filePath: path(file.sha256)).standardizedFileURL.path
+      try FileManager.default.createSymbolicLink(atPath: target, withDestinationPath: blob)
+    case .files: try copy(file.sha256, to: target)
     }
   }
 
@@ -221,9 +216,5 @@ public struct BlobFolder: Sendable {
     let file = try TemporaryFile(path: temporary)
     try file.copy(from: path(blob))
     try file.publish(as: target, isReadSoon: false)
-  }
-
-  private func isCopy(_ file: String, of original: ModelManifest.File) throws -> Bool {
-    try fileSize(file) == original.size && Digest(ofFile: file) == original.sha256
   }
 }

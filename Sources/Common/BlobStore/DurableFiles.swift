@@ -22,17 +22,7 @@ struct TemporaryFile: ~Copyable {
     self.handle = handle
   }
 
-  func write(_ bytes: some Collection<UInt8>) throws {
-    let isDone: Void? = try bytes.withContiguousStorageIfAvailable { bytes in
-      guard let start = bytes.baseAddress else { return }
-      // No copy is needed, because the bytes are written before this returns.
-      try handle.write(
-        contentsOf: Data(
-          bytesNoCopy: UnsafeMutableRawPointer(mutating: start), count: bytes.count,
-          deallocator: .none))
-    }
-    if isDone == nil { try handle.write(contentsOf: Data(bytes)) }
-  }
+  func write(_ bytes: [UInt8]) throws { try handle.write(contentsOf: bytes) }
 
   /// Fills the empty file with another file's bytes. On file systems with reflinks, such as XFS and
   /// Btrfs, the two share their blocks until one is changed.

@@ -15,11 +15,9 @@ extension InputImage {
   /// Hashes a file, without keeping its content. Reading it fails if it has changed by then, so
   /// that no answer is stored under the digest of another image.
   public init(file path: String) throws(Unreadable) {
-    var status = stat()
-    // Opening a pipe would block.
-    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-      let digest = try? Digest(ofFile: path)
-    else { throw Unreadable(description: "\(path): it is not a readable file") }
+    guard let digest = try? Digest(ofFile: path) else {
+      throw Unreadable(description: "\(path): it is not a readable file")
+    }
     self.init(name: path, digest: digest, path: path) {
       guard let bytes = FileManager.default.contents(atPath: path).map([UInt8].init),
         Digest(hashing: bytes) == digest

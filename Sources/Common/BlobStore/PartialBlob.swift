@@ -42,7 +42,7 @@ public final class PartialBlob: Sendable {
   public var here: ChunkSet { present.withLock { $0.copy } }
 
   /// Stores a chunk.
-  /// - Throws: `BlobError.chunk` when the bytes do not match the chunk list.
+  /// - Throws: `BlobError.corruptChunk` when the bytes do not match the chunk list.
   public func put(_ bytes: [UInt8], as chunk: Int) throws(BlobError) {
     let (offset, length) = chunks.range(chunk)
     guard bytes.count == length, Digest(hashing: bytes) == chunks.digests[chunk] else {

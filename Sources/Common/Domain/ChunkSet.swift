@@ -53,7 +53,4 @@ public struct ChunkSet: Hashable, Sendable {
     words[chunk / 64] |= 1 << (chunk % 64)
     count += 1
   }
-
-  /// The chunks in the set, in order.
-  public var members: [Int] { (0..<chunkCount).filter(contains) }
 }

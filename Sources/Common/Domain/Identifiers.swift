@@ -59,7 +59,5 @@ public struct TrainingID: Hashable, Comparable, Sendable, CustomStringConvertibl
   public static func < (a: TrainingID, b: TrainingID) -> Bool { a.iteration < b.iteration }
   /// The stable name used in JSON and in the database. Use `description` for display.
   public var name: String { iteration == 0 ? "pretraining" : "tuning \(iteration)" }
-  public var description: String {
-    iteration == 0 ? "pretraining" : "fine-tuning \(iteration)"
-  }
+  public var description: String { phaseTitle(name) }
 }

@@ -3,7 +3,7 @@
 /// A prompt is a list of messages, as in the OpenAI API and in transformers. `Image` is a path in a
 /// dataset, and a `Digest` once the file has been read.
 public struct Message<Image: Hashable & Codable & Sendable>: Hashable, Codable, Sendable {
-  public enum Role: String, Hashable, Codable, Sendable { case system, user, assistant }
+  public typealias Role = MessageRole
 
   public enum Part: Hashable, Codable, Sendable {
     case text(String)
@@ -45,13 +45,7 @@ public struct Message<Image: Hashable & Codable & Sendable>: Hashable, Codable, 
 
   /// The same message with other references to its images.
   public func mapImages<Other>(_ transform: (Image) throws -> Other) rethrows -> Message<Other> {
-    let role: Message<Other>.Role =
-      switch role {
-      case .system: .system
-      case .user: .user
-      case .assistant: .assistant
-      }
-    return Message<Other>(
+    Message<Other>(
       role: role,
       parts: try parts.map { part in
         switch part {
@@ -61,6 +55,8 @@ public struct Message<Image: Hashable & Codable & Sendable>: Hashable, Codable, 
       })
   }
 }
+
+public enum MessageRole: String, Hashable, Codable, Sendable { case system, user, assistant }
 
 /// Whether the images come before or after the question: the two cases of eq. 2.
 public enum ImagePlacement: Hashable, Sendable { case beforeQuestion, afterQuestion }

@@ -10,6 +10,12 @@ public func availableProcessors() -> Int {
     processorLimit(groups: groups, root: "/sys/fs/cgroup") ?? .max)
 }
 
+/// The compute threads of each of several workers that share this process's CPUs: from 1 to 256,
+/// the most that a thread pool has.
+public func defaultThreads(workers: Int = 1) -> Int {
+  min(256, max(1, availableProcessors() / workers))
+}
+
 /// The number of CPUs in the affinity mask, which `taskset`, `numactl` and Slurm set and Foundation
 /// ignores. Returns nil if there is no mask.
 ///

@@ -39,9 +39,7 @@ public enum OfflineState: Hashable, Sendable {
       self = files.fileExists(atPath: folder.path + "/run.sqlite") ? .stopped : .missing
     }
   }
-}
 
-extension OfflineState {
   private struct Outcome: Decodable { var finished: Bool }
 
   private static func isFinished(_ folder: RunFolder) -> Bool {

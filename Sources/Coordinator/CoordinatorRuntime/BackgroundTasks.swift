@@ -104,7 +104,7 @@ actor BackgroundTasks {
           student \(cluster.name(of: .student)) \(prepared.input.student)
           """)
         tellOfChangedFiles(.error)
-        throw NamedFailure(description: fileDigests.withNames("\(failure)"))
+        throw Aborted(description: fileDigests.withNames("\(failure)"))
       }
     }
     throw CancellationError()
@@ -192,5 +192,5 @@ extension RunStore {
   package func chatTemplate() throws -> String? { try fact(Fact.chatTemplate) }
 }
 
-/// The error that aborts the run, with digests replaced by file names.
-private struct NamedFailure: Error, CustomStringConvertible { var description: String }
+/// Why the workers cannot continue a run, or predictions.
+struct Aborted: Error, CustomStringConvertible { var description: String }

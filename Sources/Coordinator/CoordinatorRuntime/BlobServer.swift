@@ -40,18 +40,9 @@ actor BlobServer {
 
   /// A worker's request for a blob.
   private struct BlobRequest: Sendable {
-    enum What { case range(Int64, Int), sources }
     var request: UInt64
     var blob: Digest
-    var what: What
     var name: String
-
-    init(_ request: UInt64, _ blob: Digest, _ what: What, of incoming: Incoming) {
-      self.request = request
-      self.blob = blob
-      self.what = what
-      name = incoming.peer
-    }
 
     func refused(_ reason: BulkRefusal) -> Answer {
       (.refused(request: request, blob: blob, reason), nil)
@@ -64,7 +55,8 @@ actor BlobServer {
   /// Work queued for a connection. Blob data is read only when the item is dequeued.
   private enum Item: Sendable {
     case reply(BulkReply)
-    case query(BlobRequest)
+    case fetch(BlobRequest, offset: Int64, length: Int)
+    case find(BlobRequest)
     case offer(IncomingUploads.Offer)
   }
 
@@ -123,10 +115,10 @@ actor BlobServer {
     }
     switch request {
     case .fetch(let number, let blob, let offset, let length):
-      enqueue(
-        .query(BlobRequest(number, blob, .range(offset, length), of: incoming)), on: connection)
+      let query = BlobRequest(request: number, blob: blob, name: incoming.peer)
+      enqueue(.fetch(query, offset: offset, length: length), on: connection)
     case .find(let number, let blob):
-      enqueue(.query(BlobRequest(number, blob, .sources, of: incoming)), on: connection)
+      enqueue(.find(BlobRequest(request: number, blob: blob, name: incoming.peer)), on: connection)
     case .offer(let number, let blob, let size):
       let offer = IncomingUploads.Offer(
         blob: blob, size: size, worker: incoming.peer, connection: connection, request: number)
@@ -202,12 +194,9 @@ actor BlobServer {
     switch item {
     case .reply(let reply): answers = [(reply, nil)]
     case .offer(let offer): answers = await begin(offer).map { ($0, nil) }
-    case .query(let query):
-      switch query.what {
-      case .range(let offset, let length):
-        answers = [chunk(query, at: place(of: query.blob), offset: offset, length: length)]
-      case .sources: answers = [await found(query)]
-      }
+    case .fetch(let query, let offset, let length):
+      answers = [chunk(query, at: place(of: query.blob), offset: offset, length: length)]
+    case .find(let query): answers = [await found(query)]
     }
     do {
       for (reply, payload) in answers {

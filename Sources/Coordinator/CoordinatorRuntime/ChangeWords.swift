@@ -44,9 +44,7 @@ extension Change {
     case .distrusted(let worker): "\(worker) excluded as faulty"
     }
   }
-}
 
-extension Change {
   /// Whether older checkpoints may have become obsolete.
   var makesStatesOld: Bool {
     switch self {

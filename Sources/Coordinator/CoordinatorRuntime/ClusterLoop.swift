@@ -271,23 +271,20 @@ package actor ClusterLoop: WorkerHost {
   /// results are returned.
   private func act(on effect: Effect) throws -> [Effect] {
     switch effect {
-    case .persist: return []
+    case .persist: break
     case .send(let worker, let message):
       if let deliver = inProcess[worker] {
         deliver(message)
-        return []
+      } else {
+        if case .openStep(let plan) = message { log.trace("\(plan.words) opened for \(worker)") }
+        connections.send(message, to: worker)
       }
-      if case .openStep(let plan) = message { log.trace("\(plan.words) opened for \(worker)") }
-      connections.send(message, to: worker)
-      return []
     case .note(.invalidMessage(let worker, let invalidMessage)):
       drop("from \(worker): \(invalidMessage)", of: worker.name)
-      return []
     case .note(.corruptsResults(let faulty)):
       troubles[faulty.name] = faulty.description
       log.error("\(Note.corruptsResults(faulty))")
       tell(faulty.description)
-      return []
     case .note(let note):
       let words = nameFiles("\(note)")
       log.log(level: level(of: note), "\(words)")
@@ -300,18 +297,14 @@ package actor ClusterLoop: WorkerHost {
         let phase = machine.phase.name
         try store.record([HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)])
       }
-      return []
     case .request(.lookUp(let queries)): return decide(try store.lookUp(queries))
     case .request(.recall(let report, let worker)):
-      guard let accepted = try store.acceptedResult(of: report.job) else { return [] }
+      guard let accepted = try store.acceptedResult(of: report.job) else { break }
       return decide(.recalled(report, from: worker, accepted))
-    case .request(.startAgain):
-      mustStartAgain = true
-      return []
-    case .request(let request):
-      requests.yield(request)
-      return []
+    case .request(.startAgain): mustStartAgain = true
+    case .request(let request): requests.yield(request)
     }
+    return []
   }
 
   /// By default, `comd run` shows a person what is at `notice` or above.

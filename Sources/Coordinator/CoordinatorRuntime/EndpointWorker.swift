@@ -11,14 +11,11 @@ import Transport
 /// coordinator's process, so that no worker needs the API key.
 actor EndpointWorker {
   private let id: WorkerID
-  private let model: Digest
-  private let client: ChatClient
+  private let service: ModelServices.Service
   private let loop: ClusterLoop
   private let image: @Sendable (Digest) throws -> [UInt8]
   private let log: Logger
   private let heartbeatEvery: Duration
-  /// The client behind the ledger, for each role that the model has.
-  private let backends: [ModelRole: LedgerBackend]
 
   private var questions: [JobID: Task<Void, Never>] = [:]
   /// Results not yet reported to the loop.
@@ -38,9 +35,8 @@ actor EndpointWorker {
     loop: ClusterLoop, heartbeatEvery: Duration, log: Logger
   ) {
     id = WorkerID(name: service.role.rawValue, incarnation: .random(in: 1...UInt64.max))
-    (model, client, self.image) = (service.model, service.client, image)
+    (self.service, self.image) = (service, image)
     (self.loop, self.heartbeatEvery, self.log) = (loop, heartbeatEvery, log)
-    backends = service.backends
   }
 
   /// Works until the run is over or the task is cancelled.
@@ -88,7 +84,8 @@ actor EndpointWorker {
   }
 
   private func ask(_ assignment: Assignment, as role: ModelRole) async {
-    guard let request = assignment.request.generation, let backend = backends[role] else { return }
+    guard let request = assignment.request.generation, let backend = service.backends[role]
+    else { return }
     do {
       let reply: Reply
       do {
@@ -130,7 +127,7 @@ actor EndpointWorker {
     while !Task.isCancelled {
       sequence += 1
       let holding = answered.union(questions.keys).sorted()
-      let free = await client.capacity - holding.count
+      let free = await service.client.capacity - holding.count
       try await loop.handle(
         .received(
           .heartbeat(
@@ -139,7 +136,7 @@ actor EndpointWorker {
               training: nil, trainingStatus: nil)), from: id))
       let reports = unacknowledged.sorted { $0.key < $1.key }.map(\.value)
       if !reports.isEmpty { try await loop.handle(.received(.reports(reports), from: id)) }
-      let now = await client.trouble
+      let now = await service.client.trouble
       if now != trouble { await loop.setTrouble(now, of: id.name) }
       trouble = now
       try await Task.sleep(for: heartbeatEvery)
@@ -151,7 +148,7 @@ actor EndpointWorker {
     let hello = WorkerHello(
       protocolVersion: protocolVersion, worker: id, threads: 1, memoryBytes: 0, kernelSet: "none",
       peerEndpoint: "tcp://*:0", peerPublicKey: try CurveKeyPair.generate().publicKey, models: [],
-      served: [model])
+      served: [service.model])
     try await loop.handle(.received(.hello(hello), from: id))
   }
 }

@@ -94,11 +94,7 @@ package final class FileDigestCache: Sendable {
   ) -> [FileName: Result<Digest, DataProblem.Kind>] {
     let names = Array(Set(names.map(FileName.init)))
     let results = concurrentMap(names, chunk: 1) { name -> Result<Digest, DataProblem.Kind> in
-      do throws(DataProblem.Kind) {
-        return .success(try digest(ofImage: name.text, in: folder))
-      } catch {
-        return .failure(error)
-      }
+      Result { () throws(DataProblem.Kind) -> Digest in try digest(ofImage: name.text, in: folder) }
     }
     return Dictionary(uniqueKeysWithValues: zip(names, results))
   }

@@ -74,7 +74,6 @@ public struct KeyRing: Sendable {
   public static func knownControl(folder: String) -> String? {
     try? AccessFile(reading: folder + "/admin.access").control
   }
-
 }
 
 extension KeyRing {

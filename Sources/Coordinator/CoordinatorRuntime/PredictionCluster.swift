@@ -13,9 +13,6 @@ import Transport
 /// It stores nothing and forgets a request once it is answered: the caller writes the answers, and
 /// resumes from them.
 package actor PredictionCluster: Backend, WorkerHost {
-  /// No worker can load the model.
-  private struct Aborted: Error, CustomStringConvertible { var description: String }
-
   private struct Pending {
     var address: Digest
     /// The images that workers fetch from the user's files.

@@ -55,12 +55,17 @@ extension Preparation {
     let digests = fileDigests.digests(
       ofImages: chosen.flatMap { all[$0].images }, in: folderOfImages)
     var skipped = SkippedRecords(phase: title)
-    if let kept = try keptQuestions(title), kept.places.allSatisfy(all.indices.contains) {
+    let kept: KeptQuestions? =
+      try store.phase().hasPool ? store.largeValue(Fact.evaluation(title)) : nil
+    if let kept, kept.places.allSatisfy(all.indices.contains) {
       set.items = kept.places.map { all[$0] }
       return LoadedEvaluationSet(
         scored: set, asked: kept.asked, total: chosen.count, skipped: skipped)
     }
-    let types = [ModelRole.student, .teacher].map { modelType(of: $0, among: models) }
+    // Nil for an endpoint, and for a model that comd does not open.
+    let types = [ModelRole.student, .teacher].map { role -> String? in
+      models.first { $0.0.path == settings.model(of: role)?.path }?.0.modelType
+    }
     var places: [Int] = []
     var (student, teacher): ([EvaluationQuestion], [EvaluationQuestion]) = ([], [])
     for place in chosen {
@@ -98,13 +103,6 @@ extension Preparation {
     return LoadedEvaluationSet(scored: set, asked: asked, total: chosen.count, skipped: skipped)
   }
 
-  /// Nil for an endpoint, and for a model that comd does not open.
-  private func modelType(
-    of role: ModelRole, among models: PromptedModels
-  ) -> String? {
-    models.first { $0.0.path == settings.model(of: role)?.path }?.0.modelType
-  }
-
   /// Logs a benchmark's metric, and where the run departs from VLMEvalKit.
   private func logDifferences(
     _ set: Datasets.EvaluationSet, _ asked: EvaluationQuestions, modelTypes: [String?]
@@ -138,10 +136,5 @@ extension Preparation {
       sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
     try store.setLargeValue(Fact.validation, asked)
     return asked
-  }
-
-  /// Nil until the run has begun.
-  private func keptQuestions(_ title: String) throws -> KeptQuestions? {
-    try store.phase().hasPool ? store.largeValue(Fact.evaluation(title)) : nil
   }
 }

@@ -53,9 +53,7 @@ extension Preparation {
   }
 
   private func model(_ path: String, _ template: ChatTemplate?, as role: String, isExternal: Bool)
-    throws -> (
-      CheckedModel?, Digest
-    )
+    throws -> (CheckedModel?, Digest)
   {
     let key = (ModelRole(rawValue: role) == nil ? "pretrain." : "models.") + role
     let checked: CheckedModel?

@@ -45,7 +45,10 @@ struct ReportWriter {
   @discardableResult
   func write() throws -> RunReport {
     let kernelSet = try store.kernelSet()
-    try writeManifest(kernelSet: kernelSet)
+    let manifest = RunManifest(
+      run: settings.run, version: comdVersion, settings: settings.redacted,
+      teacher: input.teacher.hex, student: input.student.hex, kernelSet: kernelSet)
+    try write(manifest, to: folder.manifest)
     var report = try store.report(
       run: settings.run, sets: input.evaluationSets.map(\.name),
       student: store.savedStudent(validation: input.validation).map { (folder.student, $0) })
@@ -97,33 +100,15 @@ struct ReportWriter {
     return trial.outcome
   }
 
-  private func withReferenceScores(
-    _ evaluations: [RunReport.Evaluation]?, iteration: Int
-  ) throws -> [RunReport.Evaluation]? {
-    guard let evaluations, let set = input.validation else { return evaluations }
-    return try evaluations
-      + ValidationReferences(store: store).scores(
-        beside: evaluations, set: set, questions: input.evaluationSets[set].items,
-        iteration: iteration)
-  }
-
   /// The quarantined jobs, by phase.
   private func quarantined() throws -> [SkippedRecords] {
     var phases: [SkippedRecords] = []
     for event in try store.events() where event.kind == SkippedRecords.event {
       let place = phases.firstIndex { $0.phase == event.subject } ?? phases.count
       if place == phases.count { phases.append(SkippedRecords(phase: event.subject)) }
-      phases[place].addJob(event.words)
+      phases[place].add(file: event.subject, topic: "given up by the workers", reason: event.words)
     }
     return phases
-  }
-
-  private func writeManifest(kernelSet: String?) throws {
-    try write(
-      RunManifest(
-        run: settings.run, version: comdVersion, settings: settings.redacted,
-        teacher: input.teacher.hex,
-        student: input.student.hex, kernelSet: kernelSet), to: folder.manifest)
   }
 
   private func write(_ value: some Encodable, to path: String) throws {
@@ -144,14 +129,12 @@ extension RunStore {
     let best = validation.flatMap { scores.bestIteration(on: $0) } ?? .max
     return try trainings().compactMap(\.export).last { $0.training.iteration <= best }
   }
+
+  /// The number of samples that the student was pretrained on.
+  public func pretrainingSamples() throws -> Int { try fact(Fact.pairs).flatMap { Int($0) } ?? 0 }
 }
 
 extension RunReport {
   /// The name of the evaluation set that compares the student with its teacher.
   package static let validationSet = Preparation.validationTitle
-}
-
-extension RunStore {
-  /// The number of samples that the student was pretrained on.
-  public func pretrainingSamples() throws -> Int { try fact(Fact.pairs).flatMap { Int($0) } ?? 0 }
 }

@@ -45,8 +45,6 @@ struct RequestHandler: Sendable {
     var model: Digest
     var dataset: Digest
     var samples: Int
-
-    private enum CodingKeys: String, CodingKey { case model, dataset, samples }
   }
 
   /// Builds the samples of a training run and stores them as a blob.
@@ -74,16 +72,14 @@ struct RequestHandler: Sendable {
     let items = evaluationSets[set].items
     let known = try store.results(of: subject, set: set, iteration: iteration)
     let answers = items.indices.map { known[$0]?.text }
-    if subject != .studentBlind {
-      let truncated = known.values.count(where: \.stop.isTruncated)
-      if truncated > 0 {
-        log.warning(
-          """
-          \(input.evaluationSets[set].name): \(truncated) of the \(subject.rawValue)'s \
-          \(items.count) replies were truncated, which may lower its score: see \
-          `max_new_tokens.answer`
-          """)
-      }
+    let truncated = known.values.count(where: \.stop.isTruncated)
+    if subject != .studentBlind, truncated > 0 {
+      log.warning(
+        """
+        \(input.evaluationSets[set].name): \(truncated) of the \(subject.rawValue)'s \
+        \(items.count) replies were truncated, which may lower its score: see \
+        `max_new_tokens.answer`
+        """)
     }
     return .evaluationScored(
       Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))

@@ -56,7 +56,7 @@ public struct RunReplay: Sendable {
       result: { [store] job in try store.acceptedResult(of: job, evenDiscarded: true) },
       pool: { [store] count in try store.instructions(first: count) })
     var replay = ReplayedRun()
-    defer { replay.forgetStore() }
+    defer { replay.replica.remove() }
     func begin() -> (Compression, RecordDecoder) {
       (Compression(.expand), RecordDecoder(stored, recipes: recipes))
     }
@@ -95,7 +95,7 @@ public struct ReplayedRun {
   private var effects = EffectsHash()
   private var moment = Moment.zero
   private var recent: [StatusReport.Happening] = []
-  private var replica = Replica()
+  fileprivate var replica = Replica()
 
   private static let recentMax = 12
 
@@ -133,11 +133,9 @@ public struct ReplayedRun {
       try begin(start)
       tell("a coordinator started", onHappening)
     case .event(let event, let moment):
-      guard var machine = machine.take() else { return }
+      guard let following = machine?.handle(event, at: moment) else { return }
       self.moment = moment
       events += 1
-      let following = machine.handle(event, at: moment)
-      self.machine = machine
       effects.combine(following)
       if keepsChanges { try replica.keep(following) }
       for case .note(let note) in following { tell(note.description, onHappening) }
@@ -171,8 +169,6 @@ public struct ReplayedRun {
     recent.append(happening)
     onHappening(happening)
   }
-
-  mutating func forgetStore() { replica.remove() }
 }
 
 /// A temporary store, from which the replay builds a state machine at each start. The run's own

@@ -53,6 +53,10 @@ struct SampleBuilder: Sendable {
     var classProbabilities: [Float] = []
 
     var images: [Digest] { turns.flatMap(\.images) }
+
+    func problem(_ kind: DataProblem.Kind) -> DataProblem {
+      DataProblem(file: file, record: place?.number, line: place?.line, kind)
+    }
   }
 
   /// - Throws: as `samples(from:)`.
@@ -153,8 +157,7 @@ struct SampleBuilder: Sendable {
         continue
       }
       material.skipped.add(
-        DataProblem(
-          file: candidate.file, record: candidate.place?.number, line: candidate.place?.line,
+        candidate.problem(
           .imageUnreadable(
             files.path(of: lost) ?? "\(lost)", "it was changed or removed since the run started")))
     }
@@ -267,10 +270,7 @@ struct SampleBuilder: Sendable {
       samples += parts.samples
       if parts.isShortened { shortened += 1 }
       guard let tokens = parts.tooLong else { continue }
-      skipped.add(
-        DataProblem(
-          file: candidate.file, record: candidate.place?.number, line: candidate.place?.line,
-          .tooLong(tokens: tokens, limit: limit)))
+      skipped.add(candidate.problem(.tooLong(tokens: tokens, limit: limit)))
     }
     if shortened > 0 {
       log.warning(

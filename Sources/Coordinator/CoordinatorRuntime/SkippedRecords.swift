@@ -20,11 +20,6 @@ extension SkippedRecords {
         reason: "\(problem.kind)"))
   }
 
-  /// Adds a quarantined job of this phase; `words` are its number and the reason.
-  mutating func addJob(_ words: String) {
-    add(file: phase, topic: "given up by the workers", reason: words)
-  }
-
   /// - Parameter topic: the category under which it is counted.
   package mutating func add(file: String, topic: String, reason: String) {
     count += 1

@@ -19,8 +19,7 @@ public struct OperatorKey: Codable, Sendable {
     if let known {
       self = known
     } else {
-      var random = SystemRandomNumberGenerator()
-      key = (0..<8).map { _ in String(format: "%08x", random.next() as UInt32) }.joined()
+      key = (0..<8).map { _ in String(format: "%08x", UInt32.random(in: 0...UInt32.max)) }.joined()
     }
     if let process, kill(process, 0) != 0 { (self.process, address) = (nil, nil) }
   }

@@ -51,7 +51,8 @@ public struct RecordEncoder {
     case .received(.reports(let reports), let worker):
       begin(.reports, now, worker)
       // Accepted reports come in the same order.
-      var accepted = acceptedReports(effects)[...]
+      var accepted: ArraySlice<JobReport> = []
+      for case .persist(.accepted(let report, _)) in effects { accepted.append(report) }
       writer.count(reports.count)
       for report in reports {
         let isKept = accepted.first == report
@@ -66,7 +67,8 @@ public struct RecordEncoder {
     case .lookedUp(let asked, let found):
       begin(.lookedUp, now)
       add(asked)
-      let reused = found.isEmpty ? [] : reusedJobs(effects)
+      var reused: Set<JobID> = []
+      for case .persist(.reused(let job, _)) in effects { reused.insert(job) }
       writer.count(found.count)
       for known in found {
         writer.job(known.job)
@@ -163,21 +165,6 @@ public struct RecordEncoder {
       writer.block(encode(result))
     }
   }
-}
-
-/// Reports whose results these effects store.
-private func acceptedReports(_ effects: [Effect]) -> [JobReport] {
-  effects.compactMap { effect in
-    if case .persist(.accepted(let report, _)) = effect { report } else { nil }
-  }
-}
-
-/// Jobs that these effects complete with a result from the store.
-private func reusedJobs(_ effects: [Effect]) -> Set<JobID> {
-  Set(
-    effects.compactMap { effect in
-      if case .persist(.reused(let job, _)) = effect { job } else { nil }
-    })
 }
 
 /// A checksum to verify that the stored result matches the recorded one: FNV-1a over text and

@@ -13,9 +13,7 @@ extension ChangeWriter {
       "INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, 2, ?, ?, ?, ?, ?, ?)",
       [report.job.number, report.attempt, reporter, now] + result.columns)
     try end(report, reporter: reporter)
-    try db.run(
-      "UPDATE job_states SET state = 0, holder = NULL WHERE job = ? AND state = 1 AND attempts = ?",
-      [report.job.number, report.attempt])
+    try reopen(after: report)
   }
 
   /// Marks which of the unconfirmed results agree with the accepted one.

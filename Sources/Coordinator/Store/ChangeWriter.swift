@@ -221,12 +221,14 @@ struct ChangeWriter {
     }
     let isNew = try end(report, reporter: row(of: worker), failure: failure)
     // The failure of an older attempt must not end the current lease.
-    if isNew {
-      try db.run(
-        """
-        UPDATE job_states SET state = 0, holder = NULL WHERE job = ? AND state = 1 AND attempts = ?
-        """, [report.job.number, report.attempt])
-    }
+    if isNew { try reopen(after: report) }
+  }
+
+  /// Ends a job's lease if it is that of the reported attempt.
+  func reopen(after report: JobReport) throws {
+    try db.run(
+      "UPDATE job_states SET state = 0, holder = NULL WHERE job = ? AND state = 1 AND attempts = ?",
+      [report.job.number, report.attempt])
   }
 
   /// Stores the content of a duplicate only if it differs from the accepted result.

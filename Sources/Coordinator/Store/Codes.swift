@@ -11,6 +11,12 @@ enum JobStateCode: Int {
   case discarded
 }
 
+/// The columns of `jobs j` that `PurposeColumns` holds.
+let purposeColumns = """
+  j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt, j.subject, j.eval_set,
+  j.item
+  """
+
 /// A job's purpose in columns; those that do not apply are null.
 struct PurposeColumns {
   var purpose: Int
@@ -72,15 +78,14 @@ extension PurposeColumns {
   }
 
   var value: JobKind? {
+    let order = presentation.flatMap { PresentationOrder(rawValue: $0) }
     switch purpose {
     case 0: return instruction.map { .teacherAnswer(InstructionID($0)) }
     case 1:
       guard let instruction, let iteration else { return nil }
       return .studentAnswer(InstructionID(instruction), iteration: iteration)
     case 2:
-      guard let instruction, let iteration, let judgeAttempt,
-        let order = presentation.flatMap({ PresentationOrder(rawValue: $0) })
-      else { return nil }
+      guard let instruction, let iteration, let judgeAttempt, let order else { return nil }
       return .judgement(
         InstructionID(instruction), iteration: iteration, order: order, attempt: judgeAttempt)
     case PurposeColumns.newInstruction:
@@ -96,9 +101,7 @@ extension PurposeColumns {
       guard let image = subject.flatMap({ Digest(hex: $0) }), let item else { return nil }
       return .firstInstruction(image: image, turn: item)
     case PurposeColumns.judgeCheck:
-      guard let item, let judgeAttempt,
-        let order = presentation.flatMap({ PresentationOrder(rawValue: $0) })
-      else { return nil }
+      guard let item, let judgeAttempt, let order else { return nil }
       return .judgeCheck(pair: item, order: order, attempt: judgeAttempt)
     case PurposeColumns.candidate:
       guard let item, let iteration else { return nil }

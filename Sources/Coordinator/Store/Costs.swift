@@ -7,13 +7,8 @@ import WireFormat
 extension ChangeWriter {
   /// Adds the cost of an attempt to the phase in which its result arrives.
   func add(_ cost: WorkCost, of job: JobID) throws {
-    let purposes = try db.rows(
-      """
-      SELECT id, purpose, iteration, instruction, presentation, judge_attempt, subject, eval_set,
-        item FROM jobs WHERE id = ?
-      """, [job.number]
-    ) { try db.purpose($0) }
-    guard let purpose = purposes.first else { return }
+    let sql = "SELECT j.id, \(purposeColumns) FROM jobs j WHERE j.id = ?"
+    guard let purpose = try db.rows(sql, [job.number], db.purpose).first else { return }
     let (phase, iteration) = try db.phase().numbers
     let epoch = if case .features(_, let encoder, _) = purpose { encoder } else { 0 }
     let key: SQLValues = [phase, iteration, purpose.role.rawValue, epoch]
@@ -52,9 +47,7 @@ extension Database {
   func costs(_ begun: [RunReport.Phase], now: Date) throws -> [RunReport.PhaseCost] {
     var costs: [String: [String: WorkCost]] = [:]
     _ = try rows("SELECT phase, iteration, role, cost FROM costs") { fields in
-      let phase = try RunPhase(
-        phase: fields.integer(0, in: .counts), iteration: fields.integer(1, in: .iterations))
-      guard let phase else { throw fields.damaged(0) }
+      let phase = try fields.phase(from: 0)
       costs[phase.name, default: [:]][try fields.text(2), default: WorkCost()] +=
         try fields.decoded(3, decodeWorkCost)
     }

@@ -44,11 +44,8 @@ final class CopyLock {
   /// - Parameter alone: exclusive, without waiting; otherwise shared, waiting if necessary.
   init?(folder: String, alone: Bool) {
     descriptor = open(folder + "/" + Self.name, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-    guard descriptor >= 0 else { return nil }
-    guard flock(descriptor, alone ? LOCK_EX | LOCK_NB : LOCK_SH) == 0 else {
-      close(descriptor)
-      return nil
-    }
+    // `deinit` runs after a failure too.
+    guard flock(descriptor, alone ? LOCK_EX | LOCK_NB : LOCK_SH) == 0 else { return nil }
   }
 
   deinit {

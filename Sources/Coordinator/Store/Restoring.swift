@@ -20,15 +20,7 @@ extension Database {
   }
 
   func phase() throws -> RunPhase {
-    let phases = try rows("SELECT phase, iteration FROM run") { fields in
-      guard
-        let phase = RunPhase(
-          phase: try fields.integer(0, in: .counts),
-          iteration: try fields.integer(1, in: .iterations))
-      else { throw fields.damaged(0) }
-      return phase
-    }
-    return phases.first ?? .preparing
+    try rows("SELECT phase, iteration FROM run") { try $0.phase(from: 0) }.first ?? .preparing
   }
 
   /// The cache pool in ID order, and the iteration whose tuning pool each instruction joined.
@@ -114,8 +106,7 @@ extension Database {
     let unconfirmed = try unconfirmed()
     return try rows(
       """
-      SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
-        j.subject, j.eval_set, j.item, j.address, j.request, s.state, s.attempts,
+      SELECT j.id, \(purposeColumns), j.address, j.request, s.state, s.attempts,
         w.name, w.incarnation
       FROM job_states s JOIN jobs j ON j.id = s.job LEFT JOIN workers w ON w.id = s.holder
       WHERE s.state IN (0, 1) OR (s.state = 3 AND \(Self.isNeeded))
@@ -135,8 +126,7 @@ extension Database {
   private func ended(in phase: RunPhase) throws -> [EndedJob] {
     try rows(
       """
-      SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
-        j.subject, j.eval_set, j.item, r.text, r.stop,
+      SELECT j.id, \(purposeColumns), r.text, r.stop,
         CASE WHEN j.presentation IS NOT NULL OR j.purpose = \(PurposeColumns.candidate)
           THEN r.probabilities END
       FROM job_states s JOIN jobs j ON j.id = s.job JOIN results r ON r.id = s.result
@@ -155,7 +145,7 @@ extension Database {
     }
   }
 
-  /// Reads the columns of `jobs` from `purpose` to `item`, which follow the first field.
+  /// Reads `purposeColumns`, which follow the first field.
   func purpose(_ fields: Fields) throws -> JobKind {
     let columns = PurposeColumns(
       purpose: try fields.integer(1, in: .counts),
@@ -176,14 +166,11 @@ extension Database {
   }
 
   private func state(_ fields: Fields) throws -> RestoredJob.State {
-    guard let code = JobStateCode(rawValue: try fields.integer(11, in: .counts)) else {
-      throw fields.damaged(11)
-    }
-    switch code {
+    switch JobStateCode(rawValue: try fields.integer(11, in: .counts)) {
     case .open: return .open
     case .leased:
       return .leased(to: WorkerID(name: try fields.text(13), incarnation: try fields.word(14)))
-    case .done, .discarded: throw fields.damaged(11)
+    case .done, .discarded, nil: throw fields.damaged(11)
     case .quarantined: return .quarantined
     }
   }
@@ -207,9 +194,8 @@ extension Database {
   private func givenTo(
     _ attempts: Int, _ holders: [Int: String], _ fields: Fields
   ) throws -> [String] {
-    if attempts == 0 { return [] }
-    return try (1...attempts).map { attempt in
-      guard let holder = holders[attempt] else { throw fields.damaged(12) }
+    try (0..<attempts).map { earlier in
+      guard let holder = holders[earlier + 1] else { throw fields.damaged(12) }
       return holder
     }
   }

@@ -42,7 +42,7 @@ extension Database {
         plan: plan, attempt: UInt64(try fields.integer(7, in: .counters)),
         stepsCommitted: try fields.integer(10, in: .steps),
         lastTotals: try lastTotals(training), export: export)
-      if !fields.isNull(12) { restored.firstUnconfirmed = try fields.integer(12, in: .steps) }
+      restored.firstUnconfirmed = try fields.optionalInteger(12, in: .steps)
       if plan.arguments.stopsEarly {
         restored.validationLosses = try rows(
           "SELECT loss FROM steps WHERE training = ? AND (step + 1) % ? = 0 ORDER BY step",
@@ -52,8 +52,7 @@ extension Database {
       restored.workers = workers
       restored.isVoid = try fields.flag(13)
       if plan.rollbackGeneration > 0 {
-        restored.position =
-          fields.isNull(14) ? plan.baseStep : try fields.integer(14, in: .steps)
+        restored.position = try fields.optionalInteger(14, in: .steps) ?? plan.baseStep
       }
       return restored
     }

@@ -112,13 +112,6 @@ extension RunStore {
     return first.count < count ? nil : first
   }
 
-  /// A subject's answers to an evaluation set, by item.
-  public func answers(
-    of subject: EvaluationSubject, set: Int, iteration: Int
-  ) throws(StoreError) -> [Int: String] {
-    try results(of: subject, set: set, iteration: iteration).mapValues(\.text)
-  }
-
   /// A subject's results on an evaluation set, by item.
   public func results(
     of subject: EvaluationSubject, set: Int, iteration: Int
@@ -159,8 +152,7 @@ extension RunStore {
     try read { db in
       try db.rows(
         """
-        SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
-          j.subject, j.eval_set, j.item, \(resultColumns)
+        SELECT j.id, \(purposeColumns), \(resultColumns)
         FROM jobs j JOIN job_states s ON s.job = j.id LEFT JOIN results r ON r.id = s.result
         WHERE j.instruction IS NULL AND j.purpose = ? AND s.state IN (2, 3)
         """, [PurposeColumns.judgeCheck]

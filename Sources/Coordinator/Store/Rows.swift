@@ -115,6 +115,14 @@ struct Fields {
     return stop
   }
 
+  /// Reads a phase's number, and its iteration from the next column.
+  func phase(from first: Int) throws(StoreError) -> RunPhase {
+    let phase = try RunPhase(
+      phase: integer(first, in: .counts), iteration: integer(first + 1, in: .iterations))
+    guard let phase else { throw damaged(first) }
+    return phase
+  }
+
   func damaged(_ index: Int) -> StoreError {
     let name = unsafe String(cString: sqlite3_column_name(statement, CInt(index)))
     return .corrupt(path: "run.sqlite", reason: "invalid value in column \(name)")

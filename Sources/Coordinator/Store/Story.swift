@@ -90,8 +90,7 @@ extension Database {
   private func addProbabilities(to story: inout InstructionHistory) throws {
     let results = try rows(
       """
-      SELECT r.probabilities, j.purpose, j.iteration, j.instruction, j.presentation,
-        j.judge_attempt, j.subject, j.eval_set, j.item
+      SELECT r.probabilities, \(purposeColumns)
       FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
       WHERE j.instruction = ? AND s.state = 2 ORDER BY j.id
       """, [story.id]

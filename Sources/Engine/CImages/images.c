@@ -15,8 +15,7 @@ static comd_image_status read_image(
   case COMD_IMAGE_GIF: return comd_gif_read(bytes, count, canvas, info);
   case COMD_IMAGE_HEIF: return comd_heif_read(bytes, count, canvas, info);
   }
-  comd_image_set_message(info, "unsupported image format");
-  return COMD_IMAGE_DAMAGED;
+  return comd_image_fail(info, COMD_IMAGE_DAMAGED, "unsupported image format");
 }
 
 void comd_image_set_message(comd_image_info *info, const char *message) {
@@ -45,19 +44,16 @@ comd_image_status comd_image_decode(
 comd_image_status comd_canvas_begin(
     comd_canvas *canvas, uint32_t width, uint32_t height, const comd_metadata *metadata,
     comd_image_info *info) {
-  if (width == 0 || height == 0) {
-    comd_image_set_message(info, "an image with no pixels");
-    return COMD_IMAGE_DAMAGED;
-  }
+  if (width == 0 || height == 0)
+    return comd_image_fail(info, COMD_IMAGE_DAMAGED, "an image with no pixels");
   int orientation = comd_orientation(metadata);
   int is_transposed = orientation >= 5;
   info->width = info->full_width = is_transposed ? height : width;
   info->height = info->full_height = is_transposed ? width : height;
   if (canvas->rgb == NULL) return COMD_IMAGE_OK;
-  if ((uint64_t)width * height * 3 != canvas->rgb_count) {
-    comd_image_set_message(info, "an image size that does not match the header");
-    return COMD_IMAGE_DAMAGED;
-  }
+  if ((uint64_t)width * height * 3 != canvas->rgb_count)
+    return comd_image_fail(
+        info, COMD_IMAGE_DAMAGED, "an image size that does not match the header");
   // Steps to the right and down in the upright image; a mirrored axis begins at its far end.
   ptrdiff_t right = 3, below = 3 * (ptrdiff_t)info->width;
   canvas->first = 0;

@@ -42,20 +42,10 @@ static inline uint8_t *comd_canvas_row(const comd_canvas *canvas, size_t y) {
 }
 
 // One reader for each format.
-comd_image_status comd_jpeg_read(
+typedef comd_image_status comd_reader(
     const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_png_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_webp_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_tiff_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_bmp_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_gif_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
-comd_image_status comd_heif_read(
-    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
+comd_reader comd_jpeg_read, comd_png_read, comd_webp_read, comd_tiff_read, comd_bmp_read,
+    comd_gif_read, comd_heif_read;
 
 void comd_image_set_message(comd_image_info *info, const char *message);
 

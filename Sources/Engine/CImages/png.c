@@ -44,7 +44,7 @@ static comd_metadata find_metadata(const uint8_t *bytes, size_t count) {
   // A chunk: length, name, data, checksum.
   for (size_t place = 8; count - place >= 12;) {
     const uint8_t *chunk = bytes + place, *data = chunk + 8;
-    size_t length = (size_t)chunk[0] << 24 | chunk[1] << 16 | chunk[2] << 8 | chunk[3];
+    size_t length = png_get_uint_32(chunk);
     if (length > count - place - 12) break;
     if (memcmp(chunk + 4, "eXIf", 4) == 0) {
       found.exif = data;

@@ -28,8 +28,7 @@ static comd_image_status failure(VP8StatusCode code, comd_image_info *info) {
   case VP8_STATUS_OUT_OF_MEMORY: return COMD_IMAGE_NO_MEMORY;
   case VP8_STATUS_NOT_ENOUGH_DATA: case VP8_STATUS_SUSPENDED: return COMD_IMAGE_TRUNCATED;
   default:
-    comd_image_set_message(info, "WebP data that libwebp cannot decode");
-    return COMD_IMAGE_DAMAGED;
+    return comd_image_fail(info, COMD_IMAGE_DAMAGED, "WebP data that libwebp cannot decode");
   }
 }
 
@@ -71,10 +70,8 @@ static comd_image_status read_first_frame(
   VP8StatusCode code = WebPGetFeatures(still.data, still.count, &features);
   if (code != VP8_STATUS_OK) return failure(code, info);
   if (features.has_animation || x + features.width > (uint64_t)whole->width ||
-      y + features.height > (uint64_t)whole->height) {
-    comd_image_set_message(info, "a frame that does not fit the image");
-    return COMD_IMAGE_DAMAGED;
-  }
+      y + features.height > (uint64_t)whole->height)
+    return comd_image_fail(info, COMD_IMAGE_DAMAGED, "a frame that does not fit the image");
   memset(canvas->rgb, 255, canvas->rgb_count);
   return read_still(still, &features, x, y, canvas, info);
 }

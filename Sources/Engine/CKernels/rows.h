@@ -220,15 +220,7 @@ static void rotate(const ck_rotation *work, size_t begin, size_t end) {
     const float *sine = work->sines + (size_t)work->positions[row] * half;
     for (size_t head = 0; head < work->heads; head++) {
       float *x = work->x + (row * work->heads + head) * work->size;
-      if (!work->interleaved) {
-        rotate_halves(x, cosine, sine, half, sign);
-        continue;
-      }
-      for (size_t i = 0; i < half; i++) {
-        const float a = x[2 * i], b = x[2 * i + 1], s = sine[i] * sign;
-        x[2 * i] = __builtin_fmaf(a, cosine[i], -(b * s));
-        x[2 * i + 1] = __builtin_fmaf(b, cosine[i], a * s);
-      }
+      rotate_halves(x, cosine, sine, half, sign);
     }
   }
 }

@@ -82,7 +82,7 @@ struct ChatEngine: Sendable {
         "messages: \(textBytes) bytes of text exceed the context of \(contextMax) tokens; "
           + "shorten them")
     }
-    let bytes = parts.reduce(textBytes) { $0 + ($1.imageURL?.url.utf8.count ?? 0) }
+    let bytes = parts.reduce(textBytes) { $0 + ($1.imageURL?.utf8.count ?? 0) }
     var input = try await preparation.run(bytes: bytes) { try self.input(question) }
     var uses = [Int](repeating: 0, count: input.input.images.count)
     for case .image(let index) in input.input.segments { uses[index] += 1 }

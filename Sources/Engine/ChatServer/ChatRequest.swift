@@ -21,11 +21,12 @@ struct ChatProblem: Error, CustomStringConvertible {
 /// A request to `POST /v1/chat/completions`. `RequestReading.swift` parses and validates it.
 struct ChatRequest {
   struct Message {
-    struct Part {
-      struct Address { var url: String }
-      var type: String
-      var text: String?
-      var imageURL: Address?
+    enum Part {
+      case string(String)
+      case image(url: String)
+
+      var text: String? { if case .string(let text) = self { text } else { nil } }
+      var imageURL: String? { if case .image(let url) = self { url } else { nil } }
     }
     var role: String
     var parts: [Part]
@@ -86,15 +87,14 @@ struct ChatRequest {
         throw ChatProblem("messages: after the system prompt, user and assistant must alternate")
       }
       let parts = try message.parts.map { part -> Domain.Message<Digest>.Part in
-        switch part.type {
-        case "text": return .text(part.text ?? "")
-        case "image_url" where role == .user:
-          let bytes = try image(part)
+        switch part {
+        case .string(let text): return .text(text)
+        case .image(let url) where role == .user:
+          let bytes = try image(url)
           let digest = Digest(hashing: bytes)
           images[digest] = bytes
           return .image(digest)
-        case "image_url": throw ChatProblem("messages: only user messages may have images")
-        default: throw ChatProblem("messages: content must be text or image_url, got \(part.type)")
+        case .image: throw ChatProblem("messages: only user messages may have images")
         }
       }
       list.append(Domain.Message(role: role, parts: parts))
@@ -105,8 +105,8 @@ struct ChatRequest {
     return (template.prompt(list), images)
   }
 
-  func image(_ part: Message.Part) throws -> [UInt8] {
-    guard let bytes = try? DataURL.decode(part.imageURL?.url ?? "") else {
+  func image(_ url: String) throws -> [UInt8] {
+    guard let bytes = try? DataURL.decode(url) else {
       throw ChatProblem("image_url: expected a base64 data URL such as data:image/png;base64,…")
     }
     return bytes

@@ -33,8 +33,6 @@ struct RequestObject {
     return result
   }
 
-  private init(path: String) { self.path = path }
-
   private static let unsupported = "not supported by this server; remove it from the request"
 
   func path(of name: String) -> String {

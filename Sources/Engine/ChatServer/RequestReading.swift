@@ -176,14 +176,14 @@ extension ChatRequest {
 
   private static func part(_ part: inout RequestObject) throws -> Message.Part {
     switch try part.requiredString("type") {
-    case "text": return Message.Part(type: "text", text: try part.requiredString("text"))
+    case "text": return .string(try part.requiredString("text"))
     case "image_url":
       let address = try part.object("image_url") { image in
         // The model always sees an image at its own resolution.
         try image.accept("detail", only: .string("auto"), .string("high"))
-        return Message.Part.Address(url: try image.requiredString("url"))
+        return try image.requiredString("url")
       }
-      return Message.Part(type: "image_url", imageURL: try part.required("image_url", address))
+      return .image(url: try part.required("image_url", address))
     case let type:
       throw part.problem("type", "must be text or image_url, got \(JSONValue.string(type).kind)")
     }

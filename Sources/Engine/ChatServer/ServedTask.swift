@@ -46,7 +46,7 @@ public struct ServedTask: Sendable {
   func reply(to request: ChatRequest) async throws -> Reply? {
     let turns = request.messages.filter { $0.role != "system" && $0.role != "developer" }
     guard turns.count == 1, let message = turns.first, message.role == "user" else { return nil }
-    let images = message.parts.filter { $0.imageURL != nil }
+    let images = message.parts.compactMap(\.imageURL)
     let text = trimmed(message.parts.compactMap(\.text).joined())
     guard images.count == 1, text.isEmpty || text == trimmed(prompt) else { return nil }
     let hasSystemPrompt = turns.count < request.messages.count

@@ -1,47 +1,39 @@
-public import Domain
+import Domain
 
 /// Derives a `ChatTemplate` from a model's Jinja template: renders conversations whose messages are
 /// markers, and extracts the parts between the markers.
 ///
 /// User and model text therefore never passes through Jinja and cannot inject special tokens.
-public struct TemplateProbe {
-  public typealias Message = (role: String, content: String)
+struct TemplateProbe {
+  typealias Message = (role: String, content: String)
 
   /// The Jinja template cannot be represented as a `ChatTemplate`.
-  public enum Mismatch: String, Error, CustomStringConvertible {
+  enum Mismatch: String, Error, CustomStringConvertible {
     case order = "it does not render each message once, in order"
     case noStop = "it emits no special token after an answer"
     case irregular = "the formatting of a message depends on the other messages"
 
-    public var description: String { rawValue }
+    var description: String { rawValue }
   }
 
   /// The placeholder for an image, in messages and in the rendered text.
-  public static let image = "\u{E000}"
+  static let image = "\u{E000}"
   /// Separates two adjacent text parts in a message.
-  public static let nextPart = "\u{E005}"
+  static let nextPart = "\u{E005}"
   private let system = "\u{E001}"
   private let question = "\u{E002}"
   private let answer = "\u{E003}"
   private let next = "\u{E004}"
 
-  private let showsImages: Bool
-  private let render: ([Message]) throws -> String
-  private let split: (String) -> [PromptPart]
-
-  /// - Parameters:
-  ///   - showsImages: if false, a newline separates images from their question, as in LLaVA.
-  ///   - render: adds the generation prompt if the last message is the user's.
-  ///   - split: splits a string at special tokens.
-  public init(
-    showsImages: Bool, render: @escaping ([Message]) throws -> String,
-    split: @escaping (String) -> [PromptPart]
-  ) {
-    (self.showsImages, self.render, self.split) = (showsImages, render, split)
-  }
+  /// If false, a newline separates images from their question, as in LLaVA.
+  let showsImages: Bool
+  /// Adds the generation prompt if the last message is the user's.
+  let render: ([Message]) throws -> String
+  /// Splits a string at special tokens.
+  let split: (String) -> [PromptPart]
 
   /// - Throws: `Mismatch`, and what `render` throws.
-  public func template() throws -> ChatTemplate {
+  func template() throws -> ChatTemplate {
     let asked = try gaps([question])
     let answered = try gaps([question, answer])
     let continued = try gaps([question, answer, next])

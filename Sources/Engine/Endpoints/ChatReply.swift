@@ -83,9 +83,8 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
     return .unusable(reasoningUsedAllTokens, TokenUsage(requests: 1))
   case 401, 403, 407: return .denied("the API key was rejected (\(status)): \(reason(data))")
   case 404, 405: return .denied("not found (\(status)): \(reason(data))\(remedy)")
-  case 429 where text.contains("too large"):
-    return .refused("the server rejected the request (\(status)): \(reason(data))")
-  case 429, 503, 529:
+  // Waiting does not help a request that is too large.
+  case 429 where !text.contains("too large"), 503, 529:
     return .busy(
       "too many requests (\(status)): \(reason(data))",
       retryAfter: reply.retryAfter.flatMap(readRetryAfter))

@@ -52,16 +52,13 @@ private func weighed(
   _ texts: [String], _ token: ChatToken, _ temperature: Double
 ) -> [Double]? {
   let alternatives = token.alternatives ?? []
-  var best = -Double.infinity
   let scaled = texts.map { text -> Double in
     // The same text may have two tokens, with and without a leading space.
     let logprobs = alternatives.filter { trimmed($0.token) == text }.map(\.logprob)
     let sum = logprobs.reduce(0) { $0 + exp($1) }
-    let value = sum > 0 ? log(sum) / max(temperature, 0.01) : -.infinity
-    best = max(best, value)
-    return value
+    return sum > 0 ? log(sum) / max(temperature, 0.01) : -.infinity
   }
-  guard best > -.infinity else { return nil }
+  guard let best = scaled.max(), best > -.infinity else { return nil }
   let weights = scaled.map { exp($0 - best) }
   let sum = weights.reduce(0, +)
   return weights.map { $0 / sum }

@@ -33,15 +33,6 @@ public func activateBackward(
   runElements(operation, into: dx, x, dy, on: compute)
 }
 
-extension GateActivation {
-  var activation: Activation {
-    switch self {
-    case .silu: .silu
-    case .geluTanh: .geluTanh
-    }
-  }
-}
-
 /// A gated unit: `h = f(gate) · up`; `h` may be `gate` or `up`.
 /// - Precondition: equal counts.
 /// - Source: Shazeer 2020, eq. 6.

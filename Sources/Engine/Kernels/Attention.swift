@@ -20,8 +20,7 @@ public func attention(
 ) {
   checkAttention([out, q], [k, v], logSumExp, layout, shape)
   let pieces = unsafe layout.pieces.map { piece in
-    var call = unsafe ck_attention_piece(piece, q: q, k: k, v: v, shape)
-    unsafe call.out = out.base + piece.own.lowerBound * shape.columns
+    var call = unsafe ck_attention_piece(piece, out: out, q: q, k: k, v: v, shape)
     unsafe call.log_sum_exp = logSumExp.base + piece.own.lowerBound * shape.heads
     return unsafe call
   }
@@ -50,9 +49,7 @@ public func int8Attention(
     precondition(x.count == layout.rows * shape.columns, "(\(layout.rows), heads·size) expected")
   }
   let pieces = unsafe layout.pieces.map { piece in
-    var call = unsafe ck_attention_piece(piece, q: q, k: k, v: v, shape)
-    unsafe call.out = out.base + piece.own.lowerBound * shape.columns
-    return unsafe call
+    unsafe ck_attention_piece(piece, out: out, q: q, k: k, v: v, shape)
   }
   unsafe run(pieces, [], shape, layout, .f32) { call in
     unsafe ck_int8_attention(compute.pool, &call)
@@ -82,8 +79,7 @@ public func attentionBackward(
   let layoutPieces = layout.pieces
   let pieces = unsafe layoutPieces.enumerated().map { index, piece in
     let first = piece.own.lowerBound
-    var call = unsafe ck_attention_piece(piece, q: q, k: k, v: v, shape)
-    unsafe call.out = out.base + first * shape.columns
+    var call = unsafe ck_attention_piece(piece, out: out, q: q, k: k, v: v, shape)
     unsafe call.log_sum_exp = logSumExp.base + first * shape.heads
     unsafe call.d_out = UnsafePointer(dOut.base + first * shape.columns)
     unsafe call.dq = dq.base + first * shape.columns
@@ -105,13 +101,14 @@ public func attentionBackward(
 }
 
 extension ck_attention_piece {
-  /// Sets the queries, keys and values; the caller sets where results go.
+  /// Sets the output, queries, keys and values; the caller sets where other results go.
   fileprivate init(
-    _ piece: AttentionLayout.Piece, q: FloatBuffer, k: FloatBuffer, v: FloatBuffer,
-    _ shape: AttentionShape
+    _ piece: AttentionLayout.Piece, out: FloatBuffer, q: FloatBuffer, k: FloatBuffer,
+    v: FloatBuffer, _ shape: AttentionShape
   ) {
     unsafe self.init()
     let (prefix, own) = (piece.prefix.lowerBound, piece.own.lowerBound)
+    unsafe self.out = out.base + own * shape.columns
     unsafe self.q = UnsafePointer(q.base + own * shape.columns)
     unsafe own_k = UnsafePointer(k.base + own * shape.keyValueColumns)
     unsafe own_v = UnsafePointer(v.base + own * shape.keyValueColumns)

@@ -16,19 +16,7 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
   case avx512amx
 
   /// The best one that this processor and its operating system support.
-  public static let best: InstructionSet =
-    switch ck_isa_best() {
-    case CK_ISA_AVX512_AMX: .avx512amx
-    case CK_ISA_AVX512_BF16: .avx512bf16
-    case CK_ISA_AVX512_VNNI: .avx512vnni
-    case CK_ISA_AVX512: .avx512
-    case CK_ISA_AVX2: .avx2
-    case CK_ISA_PORTABLE: .portable
-    default: .portable
-    }
-
-  /// Those that this processor supports, slowest first.
-  public static var supported: [InstructionSet] { allCases.filter { $0 <= best } }
+  public static let best: InstructionSet = allCases.first { $0.code == ck_isa_best() } ?? .portable
 
   public static func < (a: Self, b: Self) -> Bool { a.code.rawValue < b.code.rawValue }
 

@@ -60,30 +60,6 @@ public protocol MatMul: Sendable {
   func multiply(
     into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape,
     on compute: Compute)
-
-  /// Packs op(b) into `memory` for repeated use; nil: this backend does not use packed matrices.
-  func pack(
-    _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
-  ) -> PackedMatrix?
-
-  /// Bit-identical to `multiply(into:_:_:_:on:)`; `b` was packed by `pack` on this `compute`.
-  /// With a bias, each sum begins with its column's bias.
-  func multiply(
-    into c: FloatBuffer, _ a: FloatBuffer, _ b: PackedMatrix, bias: FloatBuffer?,
-    _ shape: MatMulShape,
-    on compute: Compute)
-}
-
-extension MatMul {
-  public func pack(
-    _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
-  ) -> PackedMatrix? { nil }
-
-  public func multiply(
-    into c: FloatBuffer, _ a: FloatBuffer, _ b: PackedMatrix, bias: FloatBuffer?,
-    _ shape: MatMulShape,
-    on compute: Compute
-  ) { preconditionFailure("this backend packs nothing") }
 }
 
 /// The right side of a matmul, op(B), in the layout that the kernels read: packed once for a matrix
@@ -150,7 +126,7 @@ public func pack(
   _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
 ) -> PackedMatrix? {
   precondition(b.count == shape.n * shape.k, "b \(b.count) does not fit \(shape)")
-  return compute.matMul.pack(b, shape, in: memory, on: compute)
+  return compute.canReadQuantized ? NativeMatMul().pack(b, shape, in: memory, on: compute) : nil
 }
 
 /// Bit-identical to `matmul(into:_:_:_:on:)` with the unpacked matrix. A bias is equivalent to
@@ -173,5 +149,6 @@ public func matmul(
   precondition(!c.overlaps(a), "the result overlaps an input")
   b.check(on: compute)
   guard shape.m > 0, shape.n > 0 else { return }
-  compute.matMul.multiply(into: c, a, b, bias: bias, shape, on: compute)
+  precondition(compute.canReadQuantized, "this backend packs nothing")
+  NativeMatMul().multiply(into: c, a, b, bias: bias, shape, on: compute)
 }

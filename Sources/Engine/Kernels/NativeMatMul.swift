@@ -21,7 +21,7 @@ struct NativeMatMul: MatMul {
 
   func pack(
     _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
-  ) -> PackedMatrix? {
+  ) -> PackedMatrix {
     var call = unsafe ck_matmul_args()
     unsafe (call.n, call.k, call.b) = (shape.n, shape.k, UnsafePointer(b.base))
     unsafe call.ldb = shape.transposeB ? shape.k : shape.n
@@ -35,6 +35,7 @@ struct NativeMatMul: MatMul {
       matmulFormat: compute.matmulFormat, panels: panels)
   }
 
+  /// With a bias, each sum begins with its column's bias.
   func multiply(
     into c: FloatBuffer, _ a: FloatBuffer, _ b: PackedMatrix, bias: FloatBuffer?,
     _ shape: MatMulShape,

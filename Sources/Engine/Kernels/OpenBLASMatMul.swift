@@ -16,17 +16,9 @@ struct OpenBLASMatMul: MatMul {
   init() throws(KernelError) {
     // OpenBLAS does not know processors newer than itself and would select the kernels of an old
     // one.
-    let prefer: StaticString? = InstructionSet.best == .avx512 ? "SkylakeX" : nil
+    let prefer: String? = InstructionSet.best == .avx512 ? "SkylakeX" : nil
     var reason: UnsafePointer<CChar>?
-    let loaded =
-      unsafe prefer.map { name in
-        name.withUTF8Buffer { bytes in
-          unsafe bytes.withMemoryRebound(to: CChar.self) {
-            unsafe comd_openblas_load($0.baseAddress, &reason)
-          }
-        }
-      } ?? comd_openblas_load(nil, &reason)
-    guard let loaded = unsafe loaded else {
+    guard let loaded = unsafe comd_openblas_load(prefer, &reason) else {
       let text = unsafe reason.map { unsafe String(cString: $0) }
       throw .backendUnavailable(.openBLAS, reason: text ?? "it cannot be loaded")
     }
@@ -110,6 +102,7 @@ private struct BlockedCall {
       Int32(Self.rows), Int32(width), Int32(k), 1, left, Int32(max(1, leftStride)),
       b.base + (shape.transposeB ? column * k : column), Int32(max(1, shape.transposeB ? k : n)),
       shape.accumulate ? 1 : 0, out, Int32(outStride))
+    withExtendedLifetime(filledA) {}
     guard let filledC else { return }
     for i in 0..<height {
       for j in 0..<width { c[(row + i) * n + column + j] = filledC[i * width + j] }

@@ -1,14 +1,6 @@
 internal import CKernels
 internal import Glibc
 
-/// Which two values of a head are rotated together.
-public enum RotaryPairing: Sendable {
-  /// Value i with value i + headSize/2: Hugging Face's weights.
-  case halfSplit
-  /// Value 2i with value 2i + 1: the original paper, and GGUF's `llama`.
-  case interleaved
-}
-
 /// Cosines and sines of rotary position embeddings, computed once.
 ///
 /// The angle of pair i at position p is `p · base^(−2i / headSize) / divisor(i)`, each step rounded
@@ -65,7 +57,8 @@ public struct RotaryTable: Sendable {
   }
 }
 
-/// Rotates every head of every row by the angles of its position, in place.
+/// Rotates every head of every row by the angles of its position, in place: value i with value
+/// i + headSize / 2, as in Hugging Face's weights.
 ///
 /// - Parameters:
 ///   - x: (T, heads, headSize), overwritten.
@@ -73,8 +66,8 @@ public struct RotaryTable: Sendable {
 ///   - inverse: rotates back; this is also the backward pass of the rotation.
 /// - Precondition: `x.count` is a multiple of T · headSize.
 public func rotate(
-  _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, _ pairing: RotaryPairing,
-  inverse: Bool = false, on compute: Compute
+  _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, inverse: Bool = false,
+  on compute: Compute
 ) {
   guard !positions.isEmpty else { return }
   precondition(
@@ -87,7 +80,6 @@ public func rotate(
   unsafe call.rows = positions.count
   unsafe call.heads = x.count / positions.count / table.headSize
   unsafe call.size = table.headSize
-  unsafe call.interleaved = pairing == .interleaved
   unsafe call.inverse = inverse
   unsafe call.x = x.base
   unsafe (call.cosines, call.sines) = (

@@ -45,9 +45,8 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     var turns: [Turn<String>] = []
     var prompt = list.system
     for (index, entry) in list.entries.enumerated() {
-      let (message, role): (_, Message<String>.Role) = (
-        entry.message, index % 2 == 0 ? .user : .assistant
-      )
+      let message = entry.message
+      let role: MessageRole = index % 2 == 0 ? .user : .assistant
       guard message.role == role else {
         throw .unexpected("\"\(entry.writtenRole)\" in \(entry.field)", list.expected(role))
       }

@@ -50,10 +50,8 @@ public struct ImageFolder: Sendable {
       try checkFile(file)
       return file
     } catch {
-      switch error {
-      case .missing: return nil
-      case .other(let reason): throw .imageUnreadable(shown, reason)
-      }
+      if case .missing = error { return nil }
+      throw .imageUnreadable(shown, error.description)
     }
   }
 

@@ -39,13 +39,12 @@ struct JSONRecords: Sequence, IteratorProtocol {
   private var number = 0
   /// The accepted formats, for error messages.
   private let expected: String
-  private let recordBytesMax: Int
+  private let recordBytesMax = 64 << 20
   private var header: JSONValue?
 
-  init(_ bytes: BufferedFile, expected: String, recordBytesMax: Int = 64 << 20) {
+  init(_ bytes: BufferedFile, expected: String) {
     self.bytes = bytes
     self.expected = expected
-    self.recordBytesMax = recordBytesMax
   }
 
   mutating func next() -> Result<Numbered, DataProblem>? {

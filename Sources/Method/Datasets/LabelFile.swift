@@ -63,10 +63,9 @@ extension LabelRecord {
     if let data = record["data"], case .array(let annotations) = record["annotations"] {
       guard let image = try data.image(in: CaptionFile.imageNames) else { throw .missing("image") }
       let latest = annotations.last { $0["was_cancelled"] != .bool(true) }
-      let results =
-        if case .array(let results) = latest?["result"] { results } else { [JSONValue]() }
+      let results = latest?["result"]?.list ?? []
       let values = results.compactMap { $0["value"]?["choices"] ?? $0["value"]?["text"] }
-      let texts = values.flatMap { if case .array(let all) = $0 { all } else { [$0] } }
+      let texts = values.flatMap { $0.list ?? [$0] }
       self.init(line: line, image: image, label: texts.compactMap(\.text).joined(separator: ", "))
       return
     }

@@ -151,13 +151,9 @@ private func choicesBelow(_ question: String) -> [String] {
 }
 
 private func columns(subject: String?, context: Bool, image: Bool, grade: String?) -> [String] {
+  let subjects = ["natural science": "NAT", "social science": "SOC", "language science": "LAN"]
   var columns: [String] = []
-  switch subject {
-  case "natural science": columns.append("NAT")
-  case "social science": columns.append("SOC")
-  case "language science": columns.append("LAN")
-  default: break
-  }
+  if let subject, let column = subjects[subject] { columns.append(column) }
   if context { columns.append("TXT") }
   if image { columns.append("IMG") }
   if !context && !image { columns.append("NO") }

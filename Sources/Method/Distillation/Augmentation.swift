@@ -6,9 +6,6 @@ public struct AugmentationChoice: Hashable, Sendable {
   public var difficult: [InstructionID]
   /// A random sample of the easy ones, in id order.
   public var easy: [InstructionID]
-
-  /// Both, in id order.
-  public var all: [InstructionID] { (difficult + easy).sorted() }
 }
 
 /// Chooses all difficult instructions and, to prevent forgetting, an equal number of random easy

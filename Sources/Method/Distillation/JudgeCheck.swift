@@ -28,14 +28,6 @@ public struct JudgeCheck: Hashable, Codable, Sendable {
     if isOrderConsistent(teacherFirst: teacherFirst, studentFirst: studentFirst) { consistent += 1 }
   }
 
-  public mutating func add(_ other: JudgeCheck) {
-    pairs += other.pairs
-    agreed += other.agreed
-    tied += other.tied
-    consistent += other.consistent
-    unread += other.unread
-  }
-
   /// The judge's accuracy on the pairs. Ties and unparsable replies count half, like a coin toss.
   public var agreement: Double {
     pairs == 0 ? 0 : (Double(agreed) + Double(tied + unread) / 2) / Double(pairs)

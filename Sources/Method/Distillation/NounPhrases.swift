@@ -21,12 +21,9 @@ public func nounPhrases(in caption: String) -> [String] {
       afterDeterminer = false
       continue
     }
-    if determiners.contains(word) {
+    if !isContent(word) {
       finish()
-      afterDeterminer = true
-    } else if closedClass.contains(word) {
-      finish()
-      afterDeterminer = false
+      afterDeterminer = determiners.contains(word)
     } else if isVerbLike(word) {
       let next: String? = index + 1 < words.count ? words[index + 1] : nil
       let opensPhrase = afterDeterminer && current.isEmpty

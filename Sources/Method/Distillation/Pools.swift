@@ -85,12 +85,8 @@ public struct Pools: Hashable, Sendable {
   public var nextID: InstructionID { InstructionID(Int64(cache.count + 1)) }
 
   /// Replaces the tuning pool with new instructions and adds them to the cache pool.
-  ///
-  /// - Returns: the same instructions with their ids, in the order given.
-  @discardableResult
-  public mutating func refresh(with drafts: [InstructionDraft]) -> [Instruction] {
+  public mutating func refresh(with drafts: [InstructionDraft]) {
     tuningStart = cache.count
     for draft in drafts { cache.append(draft.numbered(nextID)) }
-    return Array(tuning)
   }
 }

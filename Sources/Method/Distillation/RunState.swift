@@ -180,12 +180,9 @@ public struct RunState: Sendable {
   /// Keeps the assessment of an instruction that has none yet in this iteration.
   public mutating func assess(_ id: InstructionID, _ assessment: Assessment) {
     assessments[id] = assessment
-    switch assessment {
-    case .judged(_, _, _, let difficult):
-      assessmentCounts.judged += 1
-      assessmentCounts.difficult += difficult ? 1 : 0
-    case .unjudged: break
-    }
+    guard case .judged(_, _, _, let difficult) = assessment else { return }
+    assessmentCounts.judged += 1
+    assessmentCounts.difficult += difficult ? 1 : 0
   }
 
   /// Enters a phase and clears what only the previous one needed.

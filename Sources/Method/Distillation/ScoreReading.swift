@@ -2,22 +2,13 @@ public import Domain
 
 /// Why a judge's reply could not be parsed. The parser never guesses: a wrong score is worse than
 /// none.
-public enum JudgementError: Error, Hashable, Sendable, CustomStringConvertible {
+public enum JudgementError: Error, Hashable, Sendable {
   /// The reply does not contain two scores.
   case noScores
   /// An answer has two different scores.
   case ambiguous
   /// A score is outside 1…10.
   case range(String)
-
-  public var description: String {
-    switch self {
-    case .noScores: "the reply does not contain two scores"
-    case .ambiguous: "an answer has more than one score"
-    case .range(let score):
-      "the score \(score) is outside \(scoreScale.lowerBound)…\(scoreScale.upperBound)"
-    }
-  }
 }
 
 /// Parses the two scores in a judge's reply and assigns them to teacher and student (eq. 5).

@@ -21,11 +21,11 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
     while parent[place] != place { (parent[place], place) = (parent[parent[place]], parent[place]) }
     return place
   }
-  var firstUse: [SharedContent: Int] = [:]
+  var firstUse: [PromptPart: Int] = [:]
   for (place, draft) in drafts.enumerated() {
     let images = draft.images.filter { uses[$0, default: 0] <= max(2, imageLists.count / 2) }
     let opening = draft.instruction.messages.first { $0.role == .user }?.text ?? ""
-    for content in images.isEmpty ? [.text(opening)] : images.map(SharedContent.image) {
+    for content in images.isEmpty ? [.text(opening)] : images.map(PromptPart.image) {
       let (own, other) = (root(place), root(firstUse[content] ?? place))
       parent[max(own, other)] = min(own, other)
       firstUse[content] = min(own, other)
@@ -40,9 +40,4 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
     chosen.formUnion(group)
   }
   return chosen
-}
-
-private enum SharedContent: Hashable {
-  case image(Digest)
-  case text(String)
 }

@@ -1,5 +1,6 @@
 import Datasets
 import Distillation
+import Domain
 
 // The metrics of published benchmarks. They reproduce VLMEvalKit's results, including its quirks,
 // so that scores are comparable; `scripts/compare_scorers.py` checks this. Like Python, they work
@@ -13,17 +14,17 @@ func credit(_ reply: String, _ references: [String], by metric: AnswerMetric) ->
   switch metric {
   case .vqaAccuracy: return vqaAccuracy(reply, references)
   case .anls: return references.map { levenshteinSimilarity(reply, $0) }.max() ?? 0
-  case .relaxedAccuracy: return any { isRelaxedMatch(stripped(reply), $0) }
-  case .caselessMatch: return any { lower(stripped($0)) == lower(stripped(reply)) }
+  case .relaxedAccuracy: return any { isRelaxedMatch(trimmed(reply), $0) }
+  case .caselessMatch: return any { lower(trimmed($0)) == lower(trimmed(reply)) }
   case .meanCaselessMatch:
     let credits = references.map { credit(reply, [$0], by: .caselessMatch) }
     return credits.reduce(0, +) / Double(max(1, credits.count))
   case .substring:
-    func plain(_ text: String) -> Scalars { lower(stripped(text)).map { $0 == "\n" ? " " : $0 } }
+    func plain(_ text: String) -> Scalars { lower(trimmed(text)).map { $0 == "\n" ? " " : $0 } }
     return any { !plain($0).isEmpty && plain(reply).contains(plain($0)) }
   case .formula:
     func plain(_ text: String) -> Scalars {
-      Array(stripped(text).unicodeScalars).filter { $0 != " " && $0 != "\n" }
+      Array(trimmed(text).unicodeScalars).filter { $0 != " " && $0 != "\n" }
     }
     return any { !plain($0).isEmpty && plain(reply).contains(plain($0)) }
   case .anyNear: return any { isNear(reply, $0) }
@@ -38,7 +39,7 @@ func credit(_ reply: String, _ references: [String], by metric: AnswerMetric) ->
 private func vqaAccuracy(_ reply: String, _ votes: [String]) -> Double {
   func form(_ text: String) -> [Scalars] {
     let words = vqaWords(text)
-    return words.isEmpty ? [lower(stripped(text)).filter { $0 != "." }] : words
+    return words.isEmpty ? [lower(trimmed(text)).filter { $0 != "." }] : words
   }
   let said = form(reply)
   let same = votes.count { form($0) == said }
@@ -64,7 +65,7 @@ private func isRelaxedMatch(_ reply: String, _ reference: String) -> Bool {
     while digits.hasSuffix("%") { digits.removeLast() }
     // Swift also parses hexadecimal numbers.
     guard !digits.lowercased().contains("x") else { return nil }
-    return Double(stripped(String(digits))).map { text.hasSuffix("%") ? $0 / 100 : $0 }
+    return Double(trimmed(String(digits))).map { text.hasSuffix("%") ? $0 / 100 : $0 }
   }
   guard let said = number(reply), let wanted = number(reference), wanted != 0 else {
     return lower(reply) == lower(reference)
@@ -118,7 +119,7 @@ enum MatchedAnswer {
 /// VQA's normalization: no punctuation or articles, digits for number words, and contractions with
 /// their apostrophes.
 private func vqaWords(_ text: String) -> [Scalars] {
-  let line = stripped(text).unicodeScalars.map { $0 == "\n" || $0 == "\t" ? " " : $0 }
+  let line = trimmed(text).unicodeScalars.map { $0 == "\n" || $0 == "\t" ? " " : $0 }
   return words(lower(string(withoutPunctuation(line)))).compactMap { word in
     let text = string(word)
     if ["a", "an", "the"].contains(text) { return nil }
@@ -177,18 +178,11 @@ private let spellings: [String: String] = {
 }()
 
 private func string(_ scalars: some Sequence<Unicode.Scalar>) -> String {
-  var text = ""
-  text.unicodeScalars.append(contentsOf: scalars)
-  return text
+  String(String.UnicodeScalarView(scalars))
 }
 
 private func words(_ text: Scalars) -> [Scalars] {
   text.split(whereSeparator: \.properties.isWhitespace).map(Array.init)
-}
-
-private func stripped(_ text: String) -> String {
-  let rest = text.unicodeScalars.drop(while: \.properties.isWhitespace)
-  return string(rest.reversed().drop(while: \.properties.isWhitespace).reversed())
 }
 
 /// Lower case, with the final form of sigma at the end of a word.

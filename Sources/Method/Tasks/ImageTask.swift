@@ -144,9 +144,7 @@ extension ImageTask {
     if let choices, choices.isDistribution(reply.choiceLogprobs) {
       let all = choices.probabilities(reply.choiceLogprobs, prior: prior)
       let best = all.indices.reduce(0) { all[$1] > all[$0] ? $1 : $0 }
-      var answer = TaskAnswer(text: choices.names[best], confidence: all[best])
-      answer.probabilities = all
-      return answer
+      return TaskAnswer(text: choices.names[best], confidence: all[best], probabilities: all)
     }
     guard let text = withoutReasoning(reply.text).flatMap(canonical),
       answer != .text || !isRefusal(text)

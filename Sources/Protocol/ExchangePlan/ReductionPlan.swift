@@ -1,5 +1,3 @@
-public import Domain
-
 /// One instruction for adding gradients on a stack, which is never deeper than the tree's height
 /// plus 1.
 public enum ReductionInstruction: Hashable, Sendable {
@@ -75,13 +73,6 @@ public struct ReductionPlan: Hashable, Sendable {
     trafficExcess = excess(of: chosen, tree, shards)
   }
 
-  /// The plan for a step's ranks, for uses that do not depend on who owns the shards; nil if the
-  /// step has no ranks.
-  public init?(ranksOf plan: StepPlan) {
-    if plan.rankOwners.isEmpty { return nil }
-    self.init(rankOwners: plan.rankOwners, shardOwners: [0], members: plan.members.count)
-  }
-
   /// Distributes the ranks over equally fast members.
   public init(virtualRanks: Int, evenlyOver members: Int) {
     self.init(
@@ -97,12 +88,16 @@ public struct ReductionPlan: Hashable, Sendable {
   public func localProgram(
     member: Int, known: Set<TreeNode> = []
   ) -> [ReductionInstruction] {
-    var program: [ReductionInstruction] = []
-    for node in contributions[member] {
-      sum(node, virtualRanks, known, into: &program)
-      program.append(.emit(node))
+    func sum(_ node: TreeNode) -> [ReductionInstruction] {
+      if known.contains(node) { return [.recall(node)] }
+      if node.level == 0 { return [.push(rank: node.index)] }
+      let (left, right) = node.children(of: virtualRanks)
+      guard let right else { return sum(left) }
+      return sum(left) + sum(right) + [.add]
     }
-    return program
+    return contributions[member].flatMap { node -> [ReductionInstruction] in
+      sum(node) + [.emit(node)]
+    }
   }
 
   /// The most vectors that a member needs at once while it computes. Emitted sums stay until the
@@ -146,23 +141,4 @@ private func excess(
 public func shardRange(_ shard: Int, of count: Int, shards: Int) -> Range<Int> {
   precondition((0..<shards).contains(shard), "shard within 0..<\(shards) expected")
   return shard * count / shards..<(shard + 1) * count / shards
-}
-
-private func sum(
-  _ node: TreeNode, _ virtualRanks: Int, _ known: Set<TreeNode>,
-  into program: inout [ReductionInstruction]
-) {
-  if known.contains(node) {
-    program.append(.recall(node))
-    return
-  }
-  if node.level == 0 {
-    program.append(.push(rank: node.index))
-    return
-  }
-  let (left, right) = node.children(of: virtualRanks)
-  sum(left, virtualRanks, known, into: &program)
-  guard let right else { return }
-  sum(right, virtualRanks, known, into: &program)
-  program.append(.add)
 }

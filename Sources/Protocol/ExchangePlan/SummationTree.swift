@@ -48,24 +48,7 @@ public struct TreeNode: Hashable, Comparable, Sendable, CustomStringConvertible 
   public var description: String { "node \(level).\(index)" }
 }
 
-/// Sums vectors over the tree in one process: the reference implementation of `ReductionPlan`.
-///
-/// - Parameter leaves: (V, n), one vector per virtual rank, all of the same length.
-/// - Returns: (n).
-public func treeSum(_ leaves: [[Float]]) -> [Float] {
-  precondition(!leaves.isEmpty, "at least 1 vector expected")
-  var level = leaves
-  while level.count > 1 {
-    level = stride(from: 0, to: level.count, by: 2).map { left in
-      guard left + 1 < level.count else { return level[left] }
-      precondition(level[left].count == level[left + 1].count, "vectors of one length expected")
-      return zip(level[left], level[left + 1]).map { $0 + $1 }
-    }
-  }
-  return level[0]
-}
-
-/// The same for scalars in double precision: losses and token counts.
+/// Sums one number for each leaf over the tree.
 public func treeSum(_ leaves: [Double]) -> Double {
   precondition(!leaves.isEmpty, "at least 1 number expected")
   var level = leaves

@@ -1,3 +1,4 @@
+import Foundation
 import NIOCore
 
 /// A client's connection: the first handler of its channel. It answers one request at a time.
@@ -126,7 +127,7 @@ final class Connection: ChannelInboundHandler {
     let sender = HTTPSender(of: head, peer: peer, isPrivate: server.isPrivate)
     let this = NIOLoopBound(self, eventLoop: channel.eventLoop)
     return Task {
-      let response = await handler(HTTPRequest(head: head, body: body, sender: sender))
+      let response = await handler(HTTPRequest(head: head, body: Data(body), sender: sender))
       let isComplete = await response.write(to: head) { bytes in
         this.eventLoop.execute { this.value.send(bytes) }
       }

@@ -19,10 +19,6 @@ public struct HTTPRequest: Sendable {
   public let body: Data
   public let sender: HTTPSender
 
-  init(head: RequestHead, body: [UInt8], sender: HTTPSender) {
-    (self.head, self.body, self.sender) = (head, Data(body), sender)
-  }
-
   public var method: Method { head.method }
   /// The raw path, not percent-decoded: a path with escapes (`%2e`) matches no route.
   public var path: String { head.path }

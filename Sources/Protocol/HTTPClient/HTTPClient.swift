@@ -15,13 +15,6 @@ package struct HTTPReply: Sendable {
   /// The target of a redirect that was not followed, without secrets.
   package var location: String?
   package var data: Data
-
-  package init(
-    address: String, status: Int, retryAfter: String? = nil, location: String? = nil, data: Data
-  ) {
-    (self.address, self.status, self.data) = (address, status, data)
-    (self.retryAfter, self.location) = (retryAfter, location)
-  }
 }
 
 /// Why a request got no reply, with libcurl's message.
@@ -124,13 +117,14 @@ package func post(
   }
 }
 
-/// Whether a redirect leads to the same server, or to HTTPS on the same host. Following any other
-/// redirect would let a server reach hosts that only this machine can (SSRF).
+/// Whether a redirect leads to the same server, or to its host's HTTPS port. Any other would send
+/// the API key to another server, or reach hosts that only this machine can (SSRF).
 package func mayFollow(_ next: String, from address: String) -> Bool {
   guard let old = URL(string: address), let new = URL(string: next),
     new.host?.lowercased() == old.host?.lowercased()
   else { return false }
-  return new.scheme == "https" || (new.scheme == old.scheme && new.port == old.port)
+  if new.scheme == "https", new.port ?? 443 == 443 { return true }
+  return new.port == old.port && (new.scheme == old.scheme || new.scheme == "https")
 }
 
 @safe private final class Exchange: Sendable {
@@ -160,11 +154,7 @@ package func mayFollow(_ next: String, from address: String) -> Bool {
   }
 
   private func end(_ result: Result<HTTPReply, any Error>) {
-    let waiting = continuation.withLock { continuation in
-      defer { continuation = nil }
-      return continuation
-    }
-    waiting?.resume(with: result)
+    continuation.withLock { $0.take() }?.resume(with: result)
   }
 
   /// Blocks until there is a reply.
@@ -256,10 +246,10 @@ package func httpGet(
 ///   - receive: return false to abort the request, which is an error if the status is below 400.
 /// - Returns: the reply without its body.
 package func httpGet(
-  _ address: String, key: String?, from offset: Int, within limit: Duration = .zero,
-  stalledFor stall: Duration, receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
+  _ address: String, key: String?, from offset: Int, stalledFor stall: Duration,
+  receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
 ) throws(HTTPFailure) -> HTTPReply {
-  try get(Destination(address, key: key), from: offset, limit, stall, follows: true, receive).reply
+  try get(Destination(address, key: key), from: offset, .zero, stall, follows: true, receive).reply
 }
 
 /// - Returns: also the target of a redirect that was not followed; empty if there is none.

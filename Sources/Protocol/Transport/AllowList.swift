@@ -12,10 +12,6 @@ public final class AllowList: Sendable {
     names.withLock { $0[publicKey] = name }
   }
 
-  public func revoke(publicKey: String) {
-    names.withLock { $0[publicKey] = nil }
-  }
-
   /// Removes every key with this name.
   public func revoke(name: String) {
     names.withLock { names in names = names.filter { $0.value != name } }

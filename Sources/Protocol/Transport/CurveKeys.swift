@@ -63,7 +63,7 @@ func z85(_ bytes: [UInt8]) -> String? {
   return string(text)
 }
 
-private func string(_ characters: [CChar]) -> String {
+func string(_ characters: [CChar]) -> String {
   String(decoding: characters.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }
 

@@ -1,48 +1,26 @@
 /// Limits and timeouts of one socket and its two queues.
 public struct SocketLimits: Hashable, Sendable {
   /// A larger frame makes the receiver close the connection.
-  public var frameBytesMax: Int
+  public var frameBytesMax = 8 << 20
   /// Messages that libzmq queues for one connection, each way.
-  public var highWaterMark: Int
+  public var highWaterMark = 1000
   /// Received messages that the program has not taken yet. At the limit the socket is not read, and
   /// TCP slows the senders down.
-  public var inboxMessagesMax: Int
-  public var inboxBytesMax: Int
+  public var inboxMessagesMax = 10_000
+  public var inboxBytesMax = 256 << 20
   /// Messages to send that libzmq has not accepted yet; at the limit `send` throws `.full`.
-  public var outboxMessagesMax: Int
-  public var outboxBytesMax: Int
+  public var outboxMessagesMax = 100_000
+  public var outboxBytesMax = 256 << 20
   /// The same limit for each connection, so that one slow peer cannot fill the outbox.
-  public var outboxMessagesPerPeerMax: Int
+  public var outboxMessagesPerPeerMax = 20_000
   /// How long `close` waits for queued messages to be sent.
-  public var linger: Duration
+  public var linger = Duration.seconds(2)
   /// A TCP connection is closed when the other side has acknowledged no data, or its process has
   /// read none while data waits, for this long: its machine or the network has failed.
-  public var silenceMax: Duration
-  public var reconnectMin: Duration
-  public var reconnectMax: Duration
-  public var handshakeTimeout: Duration
-
-  public init(
-    frameBytesMax: Int = 8 << 20, highWaterMark: Int = 1000, inboxMessagesMax: Int = 10_000,
-    inboxBytesMax: Int = 256 << 20, outboxMessagesMax: Int = 100_000,
-    outboxBytesMax: Int = 256 << 20, outboxMessagesPerPeerMax: Int = 20_000,
-    linger: Duration = .seconds(2), silenceMax: Duration = .seconds(10),
-    reconnectMin: Duration = .milliseconds(100),
-    reconnectMax: Duration = .milliseconds(500), handshakeTimeout: Duration = .seconds(10)
-  ) {
-    self.frameBytesMax = frameBytesMax
-    self.highWaterMark = highWaterMark
-    self.inboxMessagesMax = inboxMessagesMax
-    self.inboxBytesMax = inboxBytesMax
-    self.outboxMessagesMax = outboxMessagesMax
-    self.outboxBytesMax = outboxBytesMax
-    self.outboxMessagesPerPeerMax = outboxMessagesPerPeerMax
-    self.linger = linger
-    self.silenceMax = silenceMax
-    self.reconnectMin = reconnectMin
-    self.reconnectMax = reconnectMax
-    self.handshakeTimeout = handshakeTimeout
-  }
+  public var silenceMax = Duration.seconds(10)
+  public var reconnectMin = Duration.milliseconds(100)
+  public var reconnectMax = Duration.milliseconds(500)
+  public var handshakeTimeout = Duration.seconds(10)
 
   /// Many small messages.
   public static let control = SocketLimits()

@@ -20,12 +20,12 @@ public final class Mailbox<Element: Sendable>: Sendable {
   private let messagesMax: Int
   private let bytesMax: Int
   /// Wakes the socket's thread when there is space again.
-  private let roomMade: @Sendable () -> Void
+  private let wakeUp: WakeUp
 
-  init(messagesMax: Int, bytesMax: Int, roomMade: @escaping @Sendable () -> Void) {
-    self.messagesMax = messagesMax
-    self.bytesMax = bytesMax
-    self.roomMade = roomMade
+  init(_ limits: SocketLimits, wakeUp: WakeUp) {
+    messagesMax = limits.inboxMessagesMax
+    bytesMax = limits.inboxBytesMax
+    self.wakeUp = wakeUp
   }
 
   /// The next element, in order; nil when the socket was closed and all were taken, or the task
@@ -65,7 +65,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
       if wake { state.wasFull = false }
       return (batch, wake)
     }
-    if wake { roomMade() }
+    if wake { wakeUp.signal() }
     return batch
   }
 
@@ -80,17 +80,11 @@ public final class Mailbox<Element: Sendable>: Sendable {
     if ready { continuation.resume() }
   }
 
-  private func wake() {
-    let waiter = state.withLock { state in
-      defer { state.waiter = nil }
-      return state.waiter
-    }
-    waiter?.resume()
-  }
+  private func wake() { state.withLock { $0.waiter.take() }?.resume() }
 
   // From the socket's thread.
 
-  /// Whether the socket may be read; if not, `roomMade` is called once there is space.
+  /// Whether the socket may be read; if not, its thread is woken once there is space.
   func hasRoom() -> Bool {
     state.withLock { state in
       let full = state.count >= messagesMax || state.bytes >= bytesMax
@@ -109,19 +103,14 @@ public final class Mailbox<Element: Sendable>: Sendable {
         state.sizes.append(bytes)
         state.bytes += bytes
       }
-      defer { state.waiter = nil }
-      return state.waiter
+      return state.waiter.take()
     }
     waiter?.resume()
   }
 
   func close() {
-    let waiter = state.withLock { state in
-      state.closed = true
-      defer { state.waiter = nil }
-      return state.waiter
-    }
-    waiter?.resume()
+    state.withLock { $0.closed = true }
+    wake()
   }
 }
 

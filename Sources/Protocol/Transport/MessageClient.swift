@@ -48,10 +48,7 @@ public final class MessageClient: Sendable {
     endpoint: String, security: ClientSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
     let outbox = try Outbox(limits: limits, open: false)
-    let wakeUp = outbox.wakeUp
-    let events = Mailbox<ClientEvent>(
-      messagesMax: limits.inboxMessagesMax, bytesMax: limits.inboxBytesMax
-    ) { wakeUp.signal() }
+    let events = Mailbox<ClientEvent>(limits, wakeUp: outbox.wakeUp)
     let target = Target(endpoint)
     self.target = target
     let loop = try ClientLoop(
@@ -119,7 +116,6 @@ final class ClientLoop {
   private var unreachable: Unreachable?
   private static let checkAfter = Duration.seconds(3)
   private static let turnMessages = 512
-  private static let monitorEndpoint = "inproc://monitor"
 
   init(
     target: Target, security: ClientSecurity, limits: SocketLimits, outbox: Outbox,
@@ -158,9 +154,7 @@ final class ClientLoop {
     let watched =
       ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH
       | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_DISCONNECTED
-    try dealer.monitor(watched, at: ClientLoop.monitorEndpoint)
-    try monitor.set(ZMQ_LINGER, 0)
-    try monitor.connect(ClientLoop.monitorEndpoint)
+    try dealer.monitorConnections(with: monitor, kinds: watched)
   }
 
   func run() {
@@ -238,14 +232,10 @@ final class ClientLoop {
   /// Diagnoses why there is no connection, and resolves the host name again if that is the cause.
   private func checkConnection() {
     guard let due = checkAt, due <= ContinuousClock.now else { return }
-    if !refused {
-      do throws(Unreachable) {
-        try tryConnecting(to: endpoint)
-      } catch {
-        if error != unreachable { events.put([(.unreachable(error.description), 0)]) }
-        unreachable = error
-        retryAt = .now
-      }
+    if !refused, let reason = Transport.unreachable(among: [endpoint])[0] {
+      if reason != unreachable { events.put([(.unreachable(reason.description), 0)]) }
+      unreachable = reason
+      retryAt = .now
     }
     checkAt = .now + Self.checkAfter
   }
@@ -284,10 +274,9 @@ final class ClientLoop {
 
   /// Waits up to `linger` for libzmq to accept the remaining messages.
   private func flush() {
-    let clock = ContinuousClock()
-    let end = clock.now + limits.linger
+    let end = ContinuousClock.now + limits.linger
     send()
-    while !waiting.isEmpty, connected, clock.now < end {
+    while !waiting.isEmpty, connected, ContinuousClock.now < end {
       poll([], milliseconds: 2)
       send()
     }

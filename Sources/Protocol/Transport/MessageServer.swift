@@ -53,7 +53,6 @@ public struct ServerCounters: Hashable, Sendable {
   /// Messages from keys that were revoked while connected.
   public var droppedRevoked = 0
   public var undeliverable = 0
-  public init() {}
 }
 
 /// A socket that any number of clients connect to, with a thread of its own.
@@ -74,10 +73,7 @@ public final class MessageServer: Sendable {
     endpoint: String, security: ServerSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
     let outbox = try Outbox(limits: limits, open: true)
-    let wakeUp = outbox.wakeUp
-    let events = Mailbox<ServerEvent>(
-      messagesMax: limits.inboxMessagesMax, bytesMax: limits.inboxBytesMax
-    ) { wakeUp.signal() }
+    let events = Mailbox<ServerEvent>(limits, wakeUp: outbox.wakeUp)
     let counts = Counts()
     let loop = try ServerLoop(
       endpoint: endpoint, security: security, limits: limits, outbox: outbox, events: events,

@@ -44,20 +44,10 @@ final class Outbox: Sendable {
     let wake = try state.withLock { state throws(TransportError) in
       if state.closed { throw .closed }
       if !state.open { throw .notConnected }
-      // A message larger than the byte limit is accepted when the outbox is empty.
-      if state.messages >= limits.outboxMessagesMax {
-        throw .full(limit: "\(limits.outboxMessagesMax) messages")
+      if let limit = exceededLimit(state, bytes: bytes, to: connection) {
+        throw .full(limit: limit)
       }
-      if state.messages > 0, state.bytes + bytes > limits.outboxBytesMax {
-        throw .full(limit: "\(limits.outboxBytesMax) bytes")
-      }
-      if let connection {
-        let waiting = state.perPeer[connection, default: 0]
-        if waiting >= limits.outboxMessagesPerPeerMax {
-          throw .full(limit: "\(limits.outboxMessagesPerPeerMax) messages to one peer")
-        }
-        state.perPeer[connection] = waiting + 1
-      }
+      if let connection { state.perPeer[connection, default: 0] += 1 }
       state.queue.append(message)
       state.messages += 1
       state.bytes += bytes
@@ -72,14 +62,16 @@ final class Outbox: Sendable {
     while true {
       do {
         return try send(frames, to: connection)
-      } catch TransportError.full {
-        try Task.checkCancellation()
-        await waitForRoom(to: connection)
+      } catch {
+        // Swift 6.3.1 crashes on `catch TransportError.full`.
+        guard case .full = error else { throw error }
       }
+      try Task.checkCancellation()
+      await waitForRoom(bytes: frames.reduce(0) { $0 + $1.count }, to: connection)
     }
   }
 
-  private func waitForRoom(to connection: ConnectionID?) async {
+  private func waitForRoom(bytes: Int, to connection: ConnectionID?) async {
     let number = state.withLock { state in
       state.nextWaiter += 1
       return state.nextWaiter
@@ -87,9 +79,8 @@ final class Outbox: Sendable {
     await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
         let ready = state.withLock { state in
-          if Task.isCancelled || state.closed || !state.open || hasRoom(state, connection) {
-            return true
-          }
+          let hasRoom = exceededLimit(state, bytes: bytes, to: connection) == nil
+          if Task.isCancelled || state.closed || !state.open || hasRoom { return true }
           state.waiters[number] = continuation
           return false
         }
@@ -100,12 +91,16 @@ final class Outbox: Sendable {
     }
   }
 
-  private func hasRoom(_ state: State, _ connection: ConnectionID?) -> Bool {
-    guard state.messages < limits.outboxMessagesMax, state.bytes < limits.outboxBytesMax else {
-      return false
+  /// The limit that one more message would exceed. An empty outbox accepts any size.
+  private func exceededLimit(_ state: State, bytes: Int, to connection: ConnectionID?) -> String? {
+    if state.messages >= limits.outboxMessagesMax { return "\(limits.outboxMessagesMax) messages" }
+    if state.messages > 0, state.bytes + bytes > limits.outboxBytesMax {
+      return "\(limits.outboxBytesMax) bytes"
     }
-    guard let connection else { return true }
-    return state.perPeer[connection, default: 0] < limits.outboxMessagesPerPeerMax
+    if let connection, state.perPeer[connection, default: 0] >= limits.outboxMessagesPerPeerMax {
+      return "\(limits.outboxMessagesPerPeerMax) messages to one peer"
+    }
+    return nil
   }
 
   /// Refuses all further messages.

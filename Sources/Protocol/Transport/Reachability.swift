@@ -35,18 +35,9 @@ func addresses(of endpoint: TCPEndpoint) throws(Unreachable) -> [SocketAddress] 
   return addresses
 }
 
-/// Tries to make a TCP connection to an endpoint, like `tcp://node1:7702`, and closes it again.
+/// Tries to connect to all endpoints concurrently over TCP, and closes the connections again.
 ///
-/// Blocks during the DNS lookup, and then for up to `patience`.
-/// - Throws: why there is no connection, like "Connection refused".
-public func tryConnecting(
-  to endpoint: String, patience: Duration = .seconds(2)
-) throws(Unreachable) {
-  if let reason = unreachable(among: [endpoint], patience: patience)[0] { throw reason }
-}
-
-/// Tries to connect to all endpoints concurrently over TCP.
-///
+/// Blocks during the DNS lookups, and then for up to `patience`.
 /// - Returns: for each endpoint, why the connection failed; nil if it succeeded.
 public func unreachable(
   among endpoints: [String], patience: Duration = .seconds(2)

@@ -224,10 +224,9 @@ final class ServerLoop {
 
   /// Waits up to `linger` for libzmq to accept the remaining messages.
   private func flush() {
-    let clock = ContinuousClock()
-    let end = clock.now + limits.linger
+    let end = ContinuousClock.now + limits.linger
     send()
-    while !waiting.isEmpty, clock.now < end {
+    while !waiting.isEmpty, ContinuousClock.now < end {
       poll([], milliseconds: ServerLoop.retryMilliseconds)
       send()
     }

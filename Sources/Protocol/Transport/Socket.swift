@@ -107,17 +107,14 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
     try set(ZMQ_TCP_MAXRT, milliseconds)
   }
 
-  /// Sends events about connections to a PAIR socket that connects to this endpoint.
-  func monitor(_ kinds: Int32, at endpoint: String) throws(TransportError) {
+  /// Sends events to the PAIR socket `monitor`: by default, of accepted and ended connections.
+  func monitorConnections(
+    with monitor: Socket, kinds: Int32 = ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_ACCEPTED
+  ) throws(TransportError) {
+    let endpoint = "inproc://monitor"
     guard unsafe zmq_socket_monitor(handle, endpoint, kinds) == 0 else {
       throw .system(call: "zmq_socket_monitor", reason: lastReason())
     }
-  }
-
-  /// Sends an event to `monitor` whenever a connection was accepted or has ended.
-  func monitorConnections(with monitor: Socket) throws(TransportError) {
-    let endpoint = "inproc://monitor"
-    try self.monitor(ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_ACCEPTED, at: endpoint)
     try monitor.set(ZMQ_LINGER, 0)
     try monitor.connect(endpoint)
   }
@@ -167,8 +164,7 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
     var text = [CChar](repeating: 0, count: 256)
     var size = text.count
     _ = unsafe zmq_getsockopt(handle, ZMQ_LAST_ENDPOINT, &text, &size)
-    return String(
-      decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    return string(text)
   }
 
   /// Sends one message atomically, without blocking.

@@ -1,5 +1,3 @@
-import Glibc
-
 /// Why a message or a socket failed. The cause is the environment, not a bug in the program.
 public enum TransportError: Error, Hashable, Sendable {
   case bind(endpoint: String, reason: String)
@@ -10,21 +8,12 @@ public enum TransportError: Error, Hashable, Sendable {
   case full(limit: String)
   /// No connection with the server at the moment.
   case notConnected
-  /// The peer's connection is gone, or its key was revoked.
-  case unreachable(ConnectionID)
   case tooLarge(bytes: Int, limit: Int)
   /// A message needs at least one frame.
   case noFrames
   case closed
   case accessFile(path: String, reason: String)
   case system(call: String, reason: String)
-}
-
-extension TransportError {
-  /// The error of the system call that was made just before.
-  static func lastSystemCall(_ call: String) -> TransportError {
-    .system(call: call, reason: unsafe String(cString: strerror(errno)))
-  }
 }
 
 extension TransportError: CustomStringConvertible {
@@ -37,7 +26,6 @@ extension TransportError: CustomStringConvertible {
     case .key(let reason): "not a CURVE key: \(reason)"
     case .full(let limit): "the outbox is full (\(limit)): retry later"
     case .notConnected: "not connected at the moment"
-    case .unreachable(let connection): "\(connection) is gone"
     case .tooLarge(let bytes, let limit):
       "a message of \(bytes) bytes; at most \(limit) are allowed"
     case .noFrames: "a message without frames"

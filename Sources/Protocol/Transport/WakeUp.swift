@@ -10,7 +10,7 @@ final class WakeUp: Sendable {
   init() throws(TransportError) {
     descriptor = eventfd(0, Int32(EFD_NONBLOCK | EFD_CLOEXEC))
     guard descriptor >= 0 else {
-      throw .lastSystemCall("eventfd")
+      throw .system(call: "eventfd", reason: lastReason())
     }
   }
 

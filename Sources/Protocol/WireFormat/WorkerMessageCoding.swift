@@ -94,20 +94,16 @@ public func reportMessages(_ reports: [JobReport]) -> [WorkerMessage] {
 /// item larger than that gets its own batch.
 func batches<Item>(_ items: [Item], size: (Item) -> Int) -> [[Item]] {
   var batches: [[Item]] = []
-  var batch: [Item] = []
   var bytes = 0
   for item in items {
     let more = size(item)
-    if !batch.isEmpty,
-      batch.count == WireLimits.batchMax || bytes + more > WireLimits.batchBytes
-    {
-      batches.append(batch)
-      batch = []
+    let isFull = batches.last?.count == WireLimits.batchMax || bytes + more > WireLimits.batchBytes
+    if batches.isEmpty || isFull {
+      batches.append([])
       bytes = 0
     }
-    batch.append(item)
+    batches[batches.count - 1].append(item)
     bytes += more
   }
-  if !batch.isEmpty { batches.append(batch) }
   return batches
 }

@@ -22,10 +22,6 @@ public struct ChunkSchedule: Sendable {
   public struct Ask: Hashable, Sendable {
     public var source: Source
     public var chunk: Int
-    public init(source: Source, chunk: Int) {
-      self.source = source
-      self.chunk = chunk
-    }
   }
 
   private struct SourceState {
@@ -203,10 +199,7 @@ public struct ChunkSchedule: Sendable {
   }
 
   private func awaitsSurvey(at now: Moment) -> Bool {
-    sources.contains { source, state in
-      source != .coordinator && state.has == nil
-        && now - state.addedAt < Self.surveyPatience
-    }
+    sources.values.contains { $0.has == nil && now - $0.addedAt < Self.surveyPatience }
   }
 
   /// The chunks that members have, ignoring members with a late chunk: those may never send the

@@ -32,8 +32,7 @@ extension ExchangeStateMachine {
     case .moment, .master:
       let shard = grid.shardOfCell[cell]
       guard keptParts.contains(part), version == step, let round, round.plan.step == step,
-        moments[cell] != step,
-        round.keeps.contains(shard) || round.acquires.contains(shard)
+        moments[cell] != step, round.wanted.contains(shard)
       else { return [] }
       arrived[cell, default: []].insert(part)
       if arrived[cell]?.count == keptParts.count { moments[cell] = step }
@@ -58,7 +57,7 @@ extension ExchangeStateMachine {
 
   /// The state that a replica stores for a shard besides its weights.
   var keptParts: [StatePart] {
-    (0..<momentCount).map { .moment($0) } + (gradientFormat == .f32 ? [] : [.master])
+    (0..<optimizerMoments).map { .moment($0) } + (gradientFormat == .f32 ? [] : [.master])
   }
 
   /// Handles a member's request for a shard of the state after `version` steps.

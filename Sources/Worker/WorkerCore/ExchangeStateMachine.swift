@@ -68,10 +68,8 @@ public final class ExchangeStateMachine<Value> {
     var isComputing = false
     /// Number of cells of its own sums that this member has computed.
     var computed = 0
-    /// Shards that this member keeps, and shards whose moments it fetches in this step.
-    let keeps: [Int]
-    let acquires: [Int]
-    /// The union of both. The member votes once it has all inputs for these shards.
+    /// Shards that this member keeps, then those whose moments it fetches in this step. It votes
+    /// once it has all their inputs.
     let wanted: [Int]
 
     init(_ plan: StepPlan, me: Int) {
@@ -85,17 +83,14 @@ public final class ExchangeStateMachine<Value> {
           rankOwners: ranks, shardOwners: plan.shards.map(\.owner),
           members: plan.members.count)
       statistics = Array(repeating: nil, count: ranks.count)
-      keeps = plan.shards.indices.filter { plan.shards[$0].replicas.contains(me) }
-      acquires = plan.shards.indices.filter { plan.shards[$0].joining == me }
-      wanted = keeps + acquires
+      let keeps = plan.shards.indices.filter { plan.shards[$0].replicas.contains(me) }
+      wanted = keeps + plan.shards.indices.filter { plan.shards[$0].joining == me }
     }
   }
 
   public let grid: VectorGrid
   public let rollbackGeneration: UInt64
   public let gradientFormat: FloatFormat
-  /// Vectors that the optimizer keeps besides the weights.
-  public let momentCount: Int
   /// Number of committed steps known to this member.
   public private(set) var step: Int
   var weights: [Int]
@@ -122,14 +117,12 @@ public final class ExchangeStateMachine<Value> {
   ///   - add: adds `others` to `first` one after the other; `isWhole` is true for the sum of all
   ///     ranks.
   public init(
-    grid: VectorGrid, rollbackGeneration: UInt64, gradientFormat: FloatFormat, momentCount: Int,
-    step: Int,
+    grid: VectorGrid, rollbackGeneration: UInt64, gradientFormat: FloatFormat, step: Int,
     add: @escaping (_ first: Value, _ others: [Value], _ isWhole: Bool) -> Value
   ) {
     self.grid = grid
     self.rollbackGeneration = rollbackGeneration
     self.gradientFormat = gradientFormat
-    self.momentCount = momentCount
     self.add = add
     self.step = step
     weights = Array(repeating: step, count: grid.cells.count)
@@ -282,7 +275,7 @@ public final class ExchangeStateMachine<Value> {
         ask(shard, round).map { actions.append($0) }
       }
       let owner = round.plan.shards[shard].owner
-      if round.keeps.contains(shard) || round.acquires.contains(shard), owner != round.me,
+      if round.wanted.contains(shard), owner != round.me,
         round.plan.base == nil, cells.contains(where: { moments[$0] != step })
       {
         actions.append(.ask(.moment(0), shard: shard, step: step, of: owner))

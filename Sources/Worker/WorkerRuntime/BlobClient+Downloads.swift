@@ -174,9 +174,7 @@ extension BlobClient {
         }
         pump(blob)
       }
-      let needed = downloads.values.reduce(into: Set<String>()) { names, download in
-        names.formUnion(download.sources.keys)
-      }
+      let needed = Set(downloads.values.flatMap { $0.sources.keys })
       close(members.takeIdle(at: now, except: needed))
     }
   }

@@ -167,11 +167,9 @@ actor BlobClient {
       switch event {
       case .connected:
         guard members.note(link, isConnected: true) else { continue }
-        for blob in downloads.keys.sorted() {
-          if downloads[blob]?.sources[name] != nil {
-            downloads[blob]?.course?.schedule.add(name, at: now)
-            pump(blob)
-          }
+        for blob in downloads.keys.sorted() where downloads[blob]?.sources[name] != nil {
+          downloads[blob]?.course?.schedule.add(name, at: now)
+          pump(blob)
         }
       case .disconnected:
         guard members.note(link, isConnected: false) else { continue }

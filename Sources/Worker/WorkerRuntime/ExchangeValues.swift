@@ -49,14 +49,14 @@ struct ReplicaState: Sendable {
   var moments: [FloatBuffer]
   var master: FloatBuffer?
 
-  init(zeros count: Int, moments: Int, _ gradientFormat: FloatFormat) {
-    self.moments = (0..<moments).map { _ in FloatBuffer(zeros: count) }
+  init(zeros count: Int, _ gradientFormat: FloatFormat) {
+    moments = (0..<optimizerMoments).map { _ in FloatBuffer(zeros: count) }
     if gradientFormat == .bf16 { master = FloatBuffer(zeros: count) }
   }
 
   /// The initial state of a training run that starts from these weights.
-  init(from weights: FloatBuffer, moments: Int, _ gradientFormat: FloatFormat) {
-    self.init(zeros: weights.count, moments: moments, gradientFormat)
+  init(from weights: FloatBuffer, _ gradientFormat: FloatFormat) {
+    self.init(zeros: weights.count, gradientFormat)
     master?.copy(from: weights)
   }
 

@@ -7,15 +7,9 @@ import Locks
 /// A running command from this machine's engine settings, with all its child processes. They are
 /// terminated when this process exits, for whatever reason.
 final class ExternalCommand: Sendable {
-  struct Ending: Error, CustomStringConvertible {
-    var command: String
-    var status: Int32
-    /// The tail of its output.
-    var lastLines: String
-    var description: String {
-      "`\(command)` exited with code \(status)"
-        + (lastLines.isEmpty ? "" : "; last output: \(lastLines)")
-    }
+  /// Why a command has not done its work.
+  struct Failure: Error, CustomStringConvertible {
+    var description: String
   }
 
   let logPath: String
@@ -56,8 +50,11 @@ final class ExternalCommand: Sendable {
     await withTaskCancellationHandler(operation: shell.wait, onCancel: stop).status
   }
 
-  func ending(_ status: Int32) -> Ending {
-    Ending(command: command.description, status: status, lastLines: lastLines(4))
+  func ending(_ status: Int32) -> Failure {
+    let output = lastLines(4)
+    return Failure(
+      description: "`\(command)` exited with code \(status)"
+        + (output.isEmpty ? "" : "; last output: \(output)"))
   }
 
   /// The tail of its log, with `/` between the lines.

@@ -38,8 +38,9 @@ actor ExternalServer {
       { try await self.waitForAnswer(of: started) },
       {
         try await Task.sleep(for: Self.startMax)
-        throw Refused(
-          reason: "`\(RedactedCommand(self.command))` does not respond: \(started.lastLines(2))")
+        throw ExternalCommand.Failure(
+          description: "`\(RedactedCommand(self.command))` does not respond: "
+            + started.lastLines(2))
       })
   }
 
@@ -49,14 +50,15 @@ actor ExternalServer {
       if let status = started.status { throw started.ending(status) }
       switch await client.check() {
       case .answer, .unusable, .incomplete: return
-      case .refused(let reason, _), .denied(let reason): throw Refused(reason: reason)
+      case .refused(let reason, _), .denied(let reason):
+        throw ExternalCommand.Failure(description: reason)
       case .busy, .trouble, .away: try await Task.sleep(for: .seconds(1))
       }
     }
   }
 
   /// Restarts the command whenever it exits unexpectedly. Returns when restarting does not help.
-  func keep() async -> ExternalCommand.Ending? {
+  func keep() async -> ExternalCommand.Failure? {
     var starts = 0
     var answers = 0
     while let running, !isStopped {
@@ -87,11 +89,6 @@ actor ExternalServer {
     running = started
     log.info("started `\(RedactedCommand(command))`; logging to \(started.logPath)")
     return started
-  }
-
-  struct Refused: Error, CustomStringConvertible {
-    var reason: String
-    var description: String { reason }
   }
 }
 

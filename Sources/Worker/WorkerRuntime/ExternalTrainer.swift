@@ -18,10 +18,6 @@ struct ExternalTrainer: Sendable {
   let activity: Activity
   let log: Logger
 
-  struct Failure: Error, CustomStringConvertible {
-    var description: String
-  }
-
   /// - Parameter address: identifies the fine-tuning run, so that a retry finds its checkpoints.
   /// - Returns: the new student, which has been uploaded.
   func finetune(_ fineTuning: ExternalFineTuning, address: Digest) async throws -> Digest {
@@ -75,6 +71,8 @@ struct ExternalTrainer: Sendable {
     try await blobs.fetch(Set(conversations.flatMap { Prompt($0.map(\.part)).images }))
     var written: [Digest: String] = [:]
     var lines = Data()
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     for conversation in conversations {
       for image in Prompt(conversation.map(\.part)).images where written[image] == nil {
         let file = try ExportedImage(await blobs.bytes(of: image), name: image.hex, within: .init())
@@ -82,7 +80,7 @@ struct ExternalTrainer: Sendable {
         try Data(file.bytes).write(to: URL(filePath: path))
         written[image] = path
       }
-      lines += try JSONEncoder.lines.encode(SampleLine(conversation) { written[$0] ?? "" })
+      lines += try encoder.encode(SampleLine(conversation) { written[$0] ?? "" })
       lines.append(UInt8(ascii: "\n"))
     }
     try lines.write(to: URL(filePath: place + "/data.jsonl"))
@@ -108,7 +106,7 @@ struct ExternalTrainer: Sendable {
     for name in store.names { try store.checkNumbers(name, shape: try store.shape(of: name)) }
     let (before, now) = (vocabularySize(student), vocabularySize(out))
     if let before, let now, before != now {
-      throw Failure(
+      throw ExternalCommand.Failure(
         description: "the fine-tuned model has \(now) tokens, but the original has \(before); "
           + "the trainer must not change the vocabulary")
     }
@@ -124,14 +122,6 @@ struct ExternalTrainer: Sendable {
       try? JSONDecoder().decode(Config.self, from: $0)
     }
     return config?.text_config?.vocab_size ?? config?.vocab_size
-  }
-}
-
-extension JSONEncoder {
-  fileprivate static var lines: JSONEncoder {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return encoder
   }
 }
 

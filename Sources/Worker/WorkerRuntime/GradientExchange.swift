@@ -91,7 +91,7 @@ package actor GradientExchange {
   /// Joins a training run, with these weights after `step` steps and without moments.
   package func begin(
     _ training: TrainingID, _ weights: FloatBuffer, rollbackGeneration: UInt64,
-    gradientFormat: FloatFormat, momentCount: Int, step: Int
+    gradientFormat: FloatFormat, step: Int
   ) {
     let compute = compute
     self.training = training
@@ -101,8 +101,7 @@ package actor GradientExchange {
     let grid = VectorGrid(
       count: weights.count, shards: shardCount(of: weights.count), cellMax: Self.cellMax)
     member = ExchangeStateMachine(
-      grid: grid, rollbackGeneration: rollbackGeneration, gradientFormat: gradientFormat,
-      momentCount: momentCount, step: step
+      grid: grid, rollbackGeneration: rollbackGeneration, gradientFormat: gradientFormat, step: step
     ) {
       gradientFormat.sum($0, adding: $1, isWhole: $2, on: compute)
     }
@@ -357,10 +356,7 @@ package actor GradientExchange {
   private func kept(_ cell: Int, _ member: ExchangeStateMachine<Chunk>) -> ReplicaState {
     let (grid, shard) = (member.grid, member.grid.shardOfCell[cell])
     let range = grid.range(ofShard: shard)
-    let all =
-      replicas[shard]
-      ?? ReplicaState(
-        zeros: range.count, moments: member.momentCount, member.gradientFormat)
+    let all = replicas[shard] ?? ReplicaState(zeros: range.count, member.gradientFormat)
     replicas[shard] = all
     let window = grid.cells[cell]
     return all[window.lowerBound - range.lowerBound..<window.upperBound - range.lowerBound]

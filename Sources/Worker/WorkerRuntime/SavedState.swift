@@ -48,16 +48,15 @@ struct SavedState: Sendable {
     of shard: Int, shards: Int, count: Int, _ arguments: TrainingArguments, _ blobs: BlobClient
   ) async throws -> ReplicaState {
     let range = shardRange(shard, of: count, shards: shards)
-    let state = ReplicaState(
-      zeros: range.count, moments: optimizerMoments, arguments.gradientFormat)
+    let state = ReplicaState(zeros: range.count, arguments.gradientFormat)
     guard manifest.shards.count == shards else {
-      throw TrainingStateError.foreign(bytes: manifest.shards.count, expected: shards)
+      throw TrainingStateError(bytes: manifest.shards.count, expected: shards)
     }
     let bytes = try await blobs.bytes(of: manifest.shards[shard].moments)
     let parts = state.parts
     let size = 4 * range.count
     guard bytes.count == parts.count * size else {
-      throw TrainingStateError.foreign(bytes: bytes.count, expected: parts.count * size)
+      throw TrainingStateError(bytes: bytes.count, expected: parts.count * size)
     }
     for (place, part) in parts.enumerated() {
       try fill(part, from: bytes[place * size..<(place + 1) * size])
@@ -67,7 +66,7 @@ struct SavedState: Sendable {
 
   private func fill(_ values: FloatBuffer, from bytes: ArraySlice<UInt8>) throws {
     guard bytes.count == 4 * values.count else {
-      throw TrainingStateError.foreign(bytes: bytes.count, expected: 4 * values.count)
+      throw TrainingStateError(bytes: bytes.count, expected: 4 * values.count)
     }
     values.withUnsafeMutableBufferPointer { target in
       bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(target).copyMemory(from: $0) }

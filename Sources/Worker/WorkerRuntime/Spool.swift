@@ -70,7 +70,11 @@ struct Spool {
     }
     if records.isEmpty { return }
     try append(records)
-    try synchronize()
+    do {
+      try file.synchronize()
+    } catch {
+      throw SpoolError(path: path, what: "cannot flush a result to disk: \(error)")
+    }
   }
 
   /// Removes acknowledged results; unknown ones are ignored. This does not wait for the disk: a
@@ -103,14 +107,6 @@ struct Spool {
       throw SpoolError(path: path, what: "cannot write a result: \(error)")
     }
     fileBytes += records.count
-  }
-
-  private func synchronize() throws {
-    do {
-      try file.synchronize()
-    } catch {
-      throw SpoolError(path: path, what: "cannot flush a result to disk: \(error)")
-    }
   }
 
   /// Writes the pending results to a new file, which then replaces the old one.

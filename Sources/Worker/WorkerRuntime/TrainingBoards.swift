@@ -6,25 +6,18 @@ import Locks
 ///
 /// Attempt numbers increase within a training run, and training IDs increase within a run.
 package final class AttemptFence: Sendable {
-  private struct StepAttempt: Comparable {
-    var training: TrainingID
-    var attempt: UInt64
-
-    static func < (a: StepAttempt, b: StepAttempt) -> Bool {
-      a.training == b.training ? a.attempt < b.attempt : a.training < b.training
-    }
-  }
-
-  private let newest = Mutex(StepAttempt(training: .pretraining, attempt: 0))
+  private let newest = Mutex<(TrainingID, UInt64)>((.pretraining, 0))
 
   package init() {}
 
   func advance(to training: TrainingID, attempt: UInt64) {
-    newest.withLock { $0 = max($0, StepAttempt(training: training, attempt: attempt)) }
+    newest.withLock { newest in
+      if newest < (training, attempt) { newest = (training, attempt) }
+    }
   }
 
   func isVoid(_ training: TrainingID, attempt: UInt64) -> Bool {
-    newest.withLock { StepAttempt(training: training, attempt: attempt) < $0 }
+    newest.withLock { newest in (training, attempt) < newest }
   }
 }
 

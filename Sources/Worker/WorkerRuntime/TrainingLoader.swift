@@ -62,10 +62,8 @@ struct TrainingLoader: Sendable {
           images: images.map { modelImage($0, model.imageProcessor, pin) }, prefix: prefix,
           branches: branches)
       }
-      let (training, validation) = (
-        zip(samples, inputs).filter { !$0.0.isValidation },
-        zip(samples, inputs).filter(\.0.isValidation)
-      )
+      let training = zip(samples, inputs).filter { !$0.0.isValidation }
+      let validation = zip(samples, inputs).filter(\.0.isValidation)
       if training.isEmpty { throw InputError.empty }
       state = TrainingState(
         plan: plan, model: model, inputs: training.map(\.1), validation: validation.map(\.1),
@@ -87,8 +85,7 @@ struct TrainingLoader: Sendable {
     let range = shardRange(shard, of: weights.count, shards: shards)
     switch base {
     case .beginning:
-      return ReplicaState(
-        from: weights[range], moments: optimizerMoments, arguments.gradientFormat)
+      return ReplicaState(from: weights[range], arguments.gradientFormat)
     case .checkpoint(let checkpoint):
       return try await SavedState(checkpoint, blobs)
         .replicaState(of: shard, shards: shards, count: weights.count, arguments, blobs)

@@ -185,14 +185,12 @@ struct TrainingState {
   }
 }
 
-enum TrainingStateError: Error, CustomStringConvertible {
-  case foreign(bytes: Int, expected: Int)
+struct TrainingStateError: Error, CustomStringConvertible {
+  var bytes: Int
+  var expected: Int
 
   var description: String {
-    switch self {
-    case .foreign(let bytes, let expected):
-      "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
-    }
+    "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
   }
 }
 

@@ -29,7 +29,6 @@ actor TrainingWorker {
   nonisolated let latestAttempt: AttemptFence
   nonisolated let trainingStatus = TrainingStatusBox()
   private let loader: TrainingLoader
-  private let mesh: Mesh
   private nonisolated let members: AllowList
   private let exchange: GradientExchange
   private let control: MessageClient
@@ -59,7 +58,6 @@ actor TrainingWorker {
     fence: AttemptFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
   ) throws {
     (self.me, self.loader) = (me, loader)
-    self.mesh = mesh
     self.members = members
     let (items, inbox) = AsyncStream<Item>.makeStream()
     (self.items, self.inbox) = (items, inbox)
@@ -103,7 +101,7 @@ actor TrainingWorker {
     for await item in items { worked(await clock.measure { await handle(item) }) }
     watch.cancel()
     uploads.cancel()
-    await mesh.close()
+    await exchange.mesh.close()
   }
 
   private func handle(_ item: Item) async {
@@ -195,8 +193,7 @@ actor TrainingWorker {
       log.info("\(plan.training): ready at step \(step) of \(plan.stepsTotal)")
       await exchange.begin(
         plan.training, loaded.weights, rollbackGeneration: plan.rollbackGeneration,
-        gradientFormat: plan.arguments.gradientFormat,
-        momentCount: optimizerMoments, step: plan.baseStep)
+        gradientFormat: plan.arguments.gradientFormat, step: plan.baseStep)
     } catch {
       fail(plan.training, JobFailure(error, model: plan.model))
     }
@@ -238,7 +235,9 @@ actor TrainingWorker {
   /// it.
   private func compute(_ plan: StepPlan, place: Int) async throws {
     guard let grid = await exchange.grid else { return }
-    guard let ranks = ReductionPlan(ranksOf: plan) else { return }
+    // The program does not depend on who owns the shards.
+    let ranks = ReductionPlan(
+      rankOwners: plan.rankOwners, shardOwners: [0], members: plan.members.count)
     let program = ranks.localProgram(member: place, known: sums.nodes)
     sums.keepBegun(for: program)
     times.ranks = plan.rankOwners.count { $0 == place }
@@ -276,7 +275,9 @@ actor TrainingWorker {
     var cells = FinishedCells(grid)
     let (exchange, compute) = (exchange, compute)
     var check: UInt64 = 0
-    let found = try gradient(of: rank, plan, into: sum.gradient) { range, part, found in
+    let begun = ContinuousClock.now
+    let loss = try state?.gradient(step: plan.step, rank: rank, into: sum.gradient) {
+      range, part, found in
       check &+= sum.finish(range, part, on: compute)
       guard let node else { return }
       let finished = cells.take(range)
@@ -288,23 +289,12 @@ actor TrainingWorker {
           node, sum.result, ranks: ranks, cells: finished, attempt: plan.attempt)
       }
     }
-    sums.push(sum, found, check: check)
-    if let node { _ = sums.finish(node) }
-  }
-
-  private func gradient(
-    of rank: Int, _ plan: StepPlan, into gradient: FloatBuffer?,
-    finished: @escaping (Range<Int>, FloatBuffer, LossSum) -> Void
-  ) throws -> RankStatistics {
-    let clock = ContinuousClock()
-    let begun = clock.now
-    let loss = try state?.gradient(
-      step: plan.step, rank: rank, into: gradient, finished: finished)
-    let taken = clock.now - begun
+    let taken = ContinuousClock.now - begun
     times.took(taken)
     log.debug(
       "\(plan.training) step \(plan.step), attempt \(plan.attempt): rank \(rank) in \(taken)")
-    return RankStatistics(rank: rank, loss ?? LossSum(loss: 0, tokens: 0))
+    sums.push(sum, RankStatistics(rank: rank, loss ?? LossSum(loss: 0, tokens: 0)), check: check)
+    if let node { _ = sums.finish(node) }
   }
 
   /// Applies the committed step, some cells at a time, so that other members receive these weights

@@ -74,8 +74,7 @@ actor UploadQueue {
   private let failed: AsyncStream<Failure>.Continuation
 
   private let backlog = Mutex(UploadBacklog())
-  private let arrivals: AsyncStream<Void>
-  private let bell: AsyncStream<Void>.Continuation
+  private nonisolated let arrivals = Signal()
   private let library: ModelLibrary
   private let blobs: BlobClient
   private let folder: String
@@ -85,7 +84,6 @@ actor UploadQueue {
   init(
     library: ModelLibrary, blobs: BlobClient, folder: String, control: MessageClient, log: Logger
   ) {
-    (arrivals, bell) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     (failures, failed) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     self.library = library
     self.blobs = blobs
@@ -96,7 +94,7 @@ actor UploadQueue {
 
   nonisolated func put(_ item: Item) {
     backlog.withLock { $0.put(item) }
-    bell.yield()
+    arrivals.raise()
   }
 
   nonisolated var hasExport: Bool { backlog.withLock { $0.hasExport } }
@@ -104,7 +102,8 @@ actor UploadQueue {
   /// Uploads one item after the other until cancelled.
   func run() async {
     var failuresInRow = 0
-    for await _ in arrivals {
+    while !Task.isCancelled {
+      await arrivals.wait()
       while !Task.isCancelled, let item = backlog.withLock({ $0.take() }) {
         do {
           guard let message = try await upload(item) else { continue }

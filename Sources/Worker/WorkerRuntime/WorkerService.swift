@@ -179,12 +179,11 @@ public struct WorkerService: Sendable {
       folder: URL(filePath: folder + "/models").standardizedFileURL.path,
       features: features)
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
-    let fence = AttemptFence()
     let uploads = UploadQueue(
       library: library, blobs: blobs, folder: folder, control: control, log: log)
     let rank = try TrainingWorker(
       me: me, loader: TrainingLoader(library: library, blobs: blobs, cache: cache), mesh: mesh,
-      members: members, fence: fence, control: control,
+      members: members, fence: AttemptFence(), control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)
     let activity = Activity()
@@ -193,12 +192,13 @@ public struct WorkerService: Sendable {
       memoryBytes: options.memoryBytes.map { Int($0) }, commands: options.engine,
       folder: folder + "/engine", activity: activity, log: log)
     let session = WorkerSession(
-      identity: WorkerSession.Identity(
-        worker: me, threads: options.threads,
+      identity: WorkerHello(
+        protocolVersion: protocolVersion, worker: me, threads: options.threads,
         memoryBytes: options.memoryBytes ?? Int64(ProcessInfo.processInfo.physicalMemory),
         kernelSet: (options.engine?.serve == nil ? "" : externalAnswers) + compute.kernelSet,
         peerEndpoint: announced(mesh.endpoint, host: options.advertised),
-        peerPublicKey: peerKeys.publicKey, canFineTune: options.engine?.train != nil),
+        peerPublicKey: peerKeys.publicKey,
+        models: options.engine?.train == nil ? [] : [ExternalFineTuning.model]),
       control: control, spool: spool, library: library,
       runner: runner, rank: rank, links: links, activity: activity,
       awayMax: options.awayMax, log: log)

@@ -12,23 +12,13 @@ import WorkerCore
 /// Handles one message at a time and computes nothing itself. Results are in the spool before they
 /// are sent, and stay there until the coordinator has acknowledged them.
 actor WorkerSession {
-  struct Identity: Sendable {
-    var worker: WorkerID
-    var threads: Int
-    var memoryBytes: Int64
-    var kernelSet: String
-    var peerEndpoint: String
-    var peerPublicKey: String
-    /// Whether this machine has an external fine-tuning command.
-    var canFineTune: Bool
-  }
-
   /// How long a result waits for others, to be written and sent together with them.
   static let gathering = Duration.milliseconds(5)
   /// Unacknowledged results are resent after this many heartbeats.
   static let beatsBetweenOffers = 8
 
-  private let identity: Identity
+  /// Without the cached models, which change.
+  private let identity: WorkerHello
   private let control: MessageClient
   private var queue: WorkerJobQueue { didSet { updateHeartbeat() } }
   private let spool: SpoolWriter
@@ -71,7 +61,7 @@ actor WorkerSession {
   private let steps = Signal()
 
   init(
-    identity: Identity, control: MessageClient, spool: consuming Spool, library: ModelLibrary,
+    identity: WorkerHello, control: MessageClient, spool: consuming Spool, library: ModelLibrary,
     runner: JobRunner, rank: TrainingWorker, links: LinkTester, activity: Activity,
     awayMax: Duration?, log: Logger
   ) {
@@ -282,13 +272,9 @@ actor WorkerSession {
   }
 
   private func sayHello() async {
-    send(
-      .hello(
-        WorkerHello(
-          protocolVersion: protocolVersion, worker: identity.worker, threads: identity.threads,
-          memoryBytes: identity.memoryBytes, kernelSet: identity.kernelSet,
-          peerEndpoint: identity.peerEndpoint, peerPublicKey: identity.peerPublicKey,
-          models: await library.onDisk + (identity.canFineTune ? [ExternalFineTuning.model] : []))))
+    var hello = identity
+    hello.models = await library.onDisk + identity.models
+    send(.hello(hello))
   }
 
   private func updateHeartbeat() {

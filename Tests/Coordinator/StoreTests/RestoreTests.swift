@@ -102,9 +102,9 @@ struct RestoreTests {
       first.map(\.instruction) == [instruction(1)]
         && first.map(\.reply.text) == [answer(jobs[0]).text])
     #expect(try store.tuningPool(iteration: 2).map(\.reply.text) == [answer(jobs[2]).text])
-    let known = try store.answers(of: .student, set: 1, iteration: 1)
+    let known = try store.results(of: .student, set: 1, iteration: 1).mapValues(\.text)
     #expect(known == [0: answer(jobs[4]).text, 4: answer(jobs[5]).text])
-    #expect(try store.answers(of: .student, set: 0, iteration: 1).isEmpty)
+    #expect(try store.results(of: .student, set: 0, iteration: 1).isEmpty)
     store.close()
   }
 

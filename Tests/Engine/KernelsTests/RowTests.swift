@@ -138,22 +138,20 @@ struct RowTests {
     let table = RotaryTable(headSize: size, base: 1e5, divisors: divisors, positions: 50)
     let positions: [Int32] = [0, 49, 7, 7, 20]
     let x = values.floats(5 * 3 * size)
-    for pairing in [RotaryPairing.halfSplit, .interleaved] {
-      try compare("rotate") { compute in
-        let y = x.copy
-        rotate(y, positions: positions, table, pairing, on: compute)
-        return [y]
-      } _: {
-        let y = x.copy
-        rotateReference(y, positions: positions, table, pairing)
-        return [y]
-      }
-      let compute = try Compute()
+    try compare("rotate") { compute in
       let y = x.copy
-      rotate(y, positions: positions, table, pairing, on: compute)
-      rotate(y, positions: positions, table, pairing, inverse: true, on: compute)
-      #expect(relativeDifference(y.array, x.array) < 1e-6)
+      rotate(y, positions: positions, table, on: compute)
+      return [y]
+    } _: {
+      let y = x.copy
+      rotateReference(y, positions: positions, table)
+      return [y]
     }
+    let compute = try Compute()
+    let y = x.copy
+    rotate(y, positions: positions, table, on: compute)
+    rotate(y, positions: positions, table, inverse: true, on: compute)
+    #expect(relativeDifference(y.array, x.array) < 1e-6)
   }
 
   @Test("a row's result does not depend on the batch size")

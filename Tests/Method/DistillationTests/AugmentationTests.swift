@@ -134,3 +134,7 @@ struct ProposalCleaningTests {
     #expect(reason(String(repeating: "a", count: 20)) == nil)
   }
 }
+
+extension AugmentationChoice {
+  fileprivate var all: [InstructionID] { (difficult + easy).sorted() }
+}

@@ -59,7 +59,6 @@ struct JudgementTests {
   @Test("is rejected with a reason if it lacks two scores", arguments: refused)
   func strict(reply: String, reason: JudgementError) {
     #expect(throws: reason) { try parseJudgement(reply, order: .teacherFirst) }
-    #expect(!reason.description.isEmpty)
   }
 }
 

@@ -18,9 +18,9 @@ struct PoolsTests {
   @Test("differ on new instructions: the tuning pool is replaced, the cache pool grows")
   func refresh() {
     var pools = Pools(imported: imported)
-    let added = pools.refresh(with: [draft("four"), draft("five")])
-    #expect(added.map(\.id.number) == [4, 5])
-    #expect(Array(pools.tuning) == added)
+    pools.refresh(with: [draft("four"), draft("five")])
+    #expect(pools.tuning.map(\.id.number) == [4, 5])
+    #expect(pools.tuning.map(\.text) == ["four", "five"])
     #expect(pools.cache.map(\.text) == ["one", "two", "three", "four", "five"])
     pools.refresh(with: [draft("six")])
     #expect(pools.tuning.map(\.text) == ["six"])

@@ -200,3 +200,20 @@ struct RankOwnersTests {
     }
   }
 }
+
+/// Sums vectors over the tree in one process: the reference implementation of `ReductionPlan`.
+///
+/// - Parameter leaves: (V, n), one vector per virtual rank, all of the same length.
+/// - Returns: (n).
+func treeSum(_ leaves: [[Float]]) -> [Float] {
+  precondition(!leaves.isEmpty, "at least 1 vector expected")
+  var level = leaves
+  while level.count > 1 {
+    level = stride(from: 0, to: level.count, by: 2).map { left in
+      guard left + 1 < level.count else { return level[left] }
+      precondition(level[left].count == level[left + 1].count, "vectors of one length expected")
+      return zip(level[left], level[left + 1]).map { $0 + $1 }
+    }
+  }
+  return level[0]
+}

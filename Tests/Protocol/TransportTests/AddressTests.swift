@@ -117,6 +117,6 @@ import Testing
   }
 
   @Test("reports a host name that does not resolve") func unknownName() {
-    #expect(throws: Unreachable.self) { try tryConnecting(to: "tcp://no-such-host.invalid:7700") }
+    #expect(Transport.unreachable(among: ["tcp://no-such-host.invalid:7700"])[0] != nil)
   }
 }

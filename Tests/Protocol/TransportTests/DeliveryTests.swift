@@ -1,5 +1,6 @@
 import Testing
-import Transport
+
+@testable import Transport
 
 @Suite("Messages", .timeLimit(.minutes(5)))
 struct DeliveryTests {

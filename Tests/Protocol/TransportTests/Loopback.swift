@@ -1,4 +1,4 @@
-import Transport
+@testable import Transport
 
 /// A server on a free loopback port, and the keys of its allowed clients.
 struct Loopback {

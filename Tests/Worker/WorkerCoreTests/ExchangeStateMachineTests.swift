@@ -11,7 +11,7 @@ struct MemberMachineTests {
 
   private func member(_ gradientFormat: FloatFormat, step: Int = 0) -> ExchangeStateMachine<Int> {
     ExchangeStateMachine(
-      grid: grid, rollbackGeneration: 0, gradientFormat: gradientFormat, momentCount: 2, step: step
+      grid: grid, rollbackGeneration: 0, gradientFormat: gradientFormat, step: step
     ) { first, others, _ in
       others.reduce(first, +)
     }

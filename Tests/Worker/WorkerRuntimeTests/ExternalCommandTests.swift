@@ -55,7 +55,7 @@ struct ExternalCommandTests {
     let server = try ExternalServer(
       "echo started; exit 3 # {port}", path: "model", folder: folder.path, log: log)
     _ = try await server.run()
-    #expect(await server.keep()?.status == 3)
+    #expect(await server.keep()?.description.contains("exited with code 3;") == true)
     let written = try String(contentsOfFile: folder.path + "/server.log", encoding: .utf8)
     #expect(written == String(repeating: "started\n", count: 4))
   }

@@ -44,7 +44,7 @@ private final class Party: Sendable {
     let place = try #require(plan.members.firstIndex { $0.worker == id })
     let weights = weights ?? FloatBuffer(zeros: leaves[0].count)
     await exchange.begin(
-      plan.training, weights, rollbackGeneration: 0, gradientFormat: gradientFormat, momentCount: 2,
+      plan.training, weights, rollbackGeneration: 0, gradientFormat: gradientFormat,
       step: plan.step
     )
     try await exchange.open(plan)
@@ -85,7 +85,7 @@ private final class Party: Sendable {
   private func load(_ shard: Int, _ plan: StepPlan) async {
     let count = await exchange.grid?.range(ofShard: shard).count ?? 0
     await exchange.loaded(
-      shard: shard, ReplicaState(zeros: count, moments: 2, .f32), attempt: plan.attempt)
+      shard: shard, ReplicaState(zeros: count, .f32), attempt: plan.attempt)
   }
 
   func sum() async -> [Float] {
@@ -169,7 +169,7 @@ struct StepExchangeTests {
     try await parties[0].contribute(plan, right)
     for party in parties {
       #expect(await party.vote()?.attempt == 2)
-      #expect(await party.sum() == treeSum(right))
+      #expect(await party.sum() == treeSum(right, .f32))
       await party.mesh.close()
     }
   }
@@ -240,7 +240,7 @@ struct MemberCheckpointTests {
     for shard in shards { next.shards[shard] = ShardReplicas(shard < 2 ? [1, 0] : [1]) }
     let newer = FloatBuffer([Float](repeating: 5, count: 40))
     await other.exchange.begin(
-      next.training, newer, rollbackGeneration: 0, gradientFormat: .f32, momentCount: 2, step: 6)
+      next.training, newer, rollbackGeneration: 0, gradientFormat: .f32, step: 6)
     try await other.exchange.open(next)
     try await party.exchange.open(next)
     try await party.load(2)

@@ -141,7 +141,7 @@ struct RankSumsTests {
         .emit(TreeNode(level: 3, index: 0)),
       ])
     let found = run(rest, &sums, parts: 3, compute)
-    #expect(found.values.first?.values.array == treeSum((0..<8).map(leaf)))
+    #expect(found.values.first?.values.array == treeSum((0..<8).map(leaf), .f32))
     #expect(sums.nodes == [TreeNode(level: 3, index: 0)])
     // The vectors of sums that are no longer needed are freed.
     sums.recycle()
@@ -173,7 +173,7 @@ struct RankSumsTests {
     let pair = TreeNode(level: 1, index: 0)
     let found = run(
       [.recall(node), .push(rank: 1), .add, .emit(pair)], &sums, parts: 2, compute)
-    #expect(found[pair]?.values.array == treeSum([leaf(0), leaf(1)]))
+    #expect(found[pair]?.values.array == treeSum([leaf(0), leaf(1)], .f32))
     #expect(sums.known[node]?.values.array == leaf(0))
   }
 }

@@ -8,7 +8,7 @@ import Testing
 @Suite("A snapshot of the training state")
 struct StateSnapshotTests {
   private let weights = FloatBuffer([1, 2, 3, 4])
-  private let moments = ReplicaState(zeros: 2, moments: 2, .f32)
+  private let moments = ReplicaState(zeros: 2, .f32)
 
   private func copy(_ shard: Int) -> ShardCopy {
     ShardCopy(weights[2 * shard..<2 * shard + 2], moments)

@@ -81,7 +81,7 @@ struct TrainingStateTests {
     let model = try Model.load(path, adapters: plan.arguments.adapters, seed: 1)
     var state = TrainingState(
       plan: plan, model: model, inputs: [inputs[0]], validation: [inputs[1]], compute: compute)
-    let moments = ReplicaState(zeros: state.weights.count, moments: 2, .f32)
+    let moments = ReplicaState(zeros: state.weights.count, .f32)
     var moved: [Float] = []
     for step in 0..<4 {
       let before = state.weights.array
@@ -105,7 +105,7 @@ struct TrainingStateTests {
     var state = try state(plan)
     // As in a published model.
     roundToBF16(state.model.parameters, on: compute)
-    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    try advance(&state, ReplicaState(zeros: state.weights.count, .f32), step: 0)
     #expect(state.encoding == (isBF16 ? .bf16 : .f32))
   }
 
@@ -123,7 +123,7 @@ struct TrainingStateTests {
       ])
     var state = TrainingState(plan: plan, model: model, inputs: [input], compute: compute)
     let before = model.parameters.array
-    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    try advance(&state, ReplicaState(zeros: state.weights.count, .f32), step: 0)
     let moved = zip(before, model.parameters.array).map { abs($0 - $1) / 1e-3 }
     let parts: [ParameterLayout.Part] = [.projector, .adapters]
     #expect(parts.map { moved[model.layout.range(of: $0)].max()?.rounded() } == [1, 10])
@@ -141,7 +141,7 @@ struct TrainingStateTests {
       plan: plan(nil), model: small, teacher: teacher,
       images: [EncoderDistiller.Sample(student: views[0], teacher: views[1])], compute: compute)
     let before = state.model.parameters.array
-    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    try advance(&state, ReplicaState(zeros: state.weights.count, .f32), step: 0)
     // Adam's first step moves a weight by its learning rate, unless its gradient is about 0.
     let moved = zip(before, state.model.parameters.array).map { abs($0 - $1) / 1e-2 }
     let factors = small.layout.parameters.map { ($0.name, (moved[$0.range].max() ?? 0).rounded()) }
@@ -175,8 +175,8 @@ struct TrainingStateTests {
     var first = try state(plan(nil, gradientFormat: .bf16))
     var exact = try state(plan(nil))
     let before = first.weights.array
-    let moments = ReplicaState(from: first.weights, moments: 2, .bf16)
-    let plain = ReplicaState(from: exact.weights, moments: 2, .f32)
+    let moments = ReplicaState(from: first.weights, .bf16)
+    let plain = ReplicaState(from: exact.weights, .f32)
     #expect(plain.master == nil)
     var weights = before
     for step in 0..<3 {
@@ -230,7 +230,7 @@ struct TrainingStateTests {
     let (blobs, cache) = try blobs(folder)
     var first = try state(plan(adapters, gradientFormat: gradientFormat))
     let count = first.weights.count
-    let moments = ReplicaState(from: first.weights, moments: 2, gradientFormat)
+    let moments = ReplicaState(from: first.weights, gradientFormat)
     for step in 0..<2 { try advance(&first, moments, step: step) }
     let saved = try (0..<8).map { shard in
       let range = shardRange(shard, of: count, shards: 8)
@@ -252,7 +252,7 @@ struct TrainingStateTests {
       try $0 == first.plan.dataset ? encode([TrainingSample]()) : cache.read($0)
     }
     #expect(exported.parameters.array == first.model.parameters.array)
-    let restored = ReplicaState(zeros: count, moments: 2, gradientFormat)
+    let restored = ReplicaState(zeros: count, gradientFormat)
     for shard in 0..<8 {
       let range = shardRange(shard, of: count, shards: 8)
       let part = try await stored.replicaState(
@@ -271,7 +271,7 @@ struct TrainingStateTests {
     let adapters = LoRAConfig(rank: 3, alpha: 6, targets: [.query, .up, .down])
     var state = try state(plan(adapters))
     #expect(state.weights.count == 2 * 3 * ((36 + 48) + 2 * (36 + 44)))
-    let moments = ReplicaState(zeros: state.weights.count, moments: 2, .f32)
+    let moments = ReplicaState(zeros: state.weights.count, .f32)
     for step in 0..<3 { try advance(&state, moments, step: step) }
     let folder = try TemporaryFolder()
     try state.model.save(folder: folder.path)

@@ -48,7 +48,7 @@ struct Replay: AsyncParsableCommand {
           if asJSON {
             happenings.append(happening)
           } else {
-            printFact("\(written(happening.date))  \(happening.what)")
+            printFact("\(written(Date(timeIntervalSince1970: happening.at)))  \(happening.what)")
           }
         },
         onProgress: { done, total in
@@ -57,7 +57,10 @@ struct Replay: AsyncParsableCommand {
           progress = shown
           shown.update(done)
         })
-      return Told(replayed, happenings, explain)
+      return Told(
+        at: written(replayed.time), events: replayed.events, comparisons: replayed.comparisons,
+        differs: replayed.difference, happenings: happenings, status: replayed.status,
+        explanation: replayed.explain(explain))
     }
     if asJSON { try printJSON(told) } else { tell(told) }
     if let differs = told.differs { throw ComdError.failed(differs) }
@@ -94,23 +97,7 @@ struct Replay: AsyncParsableCommand {
     var happenings: [StatusReport.Happening]
     var status: StatusReport?
     var explanation: String
-
-    init(
-      _ replayed: ReplayedRun, _ happenings: [StatusReport.Happening], _ subject: String?
-    ) {
-      at = written(replayed.time)
-      events = replayed.events
-      comparisons = replayed.comparisons
-      differs = replayed.difference
-      self.happenings = happenings
-      status = replayed.status
-      explanation = replayed.explain(subject)
-    }
   }
-}
-
-extension StatusReport.Happening {
-  fileprivate var date: Date { Date(timeIntervalSince1970: at) }
 }
 
 /// A point in a run's history, as given on the command line.

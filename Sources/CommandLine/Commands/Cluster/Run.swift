@@ -57,8 +57,8 @@ struct RunCommand: AsyncParsableCommand {
   @OptionGroup var verbosity: Verbosity
 
   func validate() throws {
-    if let workers { try require("--workers", workers, in: 1...256) }
-    if let threads { try require("--threads", threads, in: 1...256) }
+    try require("--workers", workers, in: 1...256)
+    try require("--threads", threads, in: 1...256)
   }
 
   func run() async throws {
@@ -81,10 +81,10 @@ struct RunCommand: AsyncParsableCommand {
     logFile.begin(in: folder)
     if preview {
       let (findings, text) = try await untilStopped { try await run.preview() }
-      return facts.json ? try printJSON(findings) : printFact(text)
+      return try facts.show(findings, or: text)
     }
     let workers = workers ?? run.defaultWorkers
-    let threads = threads ?? max(1, availableProcessors() / workers)
+    let threads = threads ?? defaultThreads(workers: workers)
     let result = try await untilStopped {
       try await withDashboard(
         at: run.settings.coordinator.dashboard, allowsOtherPort: true, runFolder: folder

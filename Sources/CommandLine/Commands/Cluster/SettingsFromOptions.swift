@@ -87,28 +87,22 @@ struct SettingsFromOptions: ParsableArguments {
   var seed: UInt64?
 
   func validate() throws {
-    if let instructionsPerImage {
-      try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
-    }
+    try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
     if let teacher, !Teacher(teacher).isEndpoint { try requireModel("--teacher", teacher) }
     if let student, student != ClassifierSettings.automatic {
       try requireModel("--student", ClassifierSettings.Encoder(student).model)
     }
-    for (option, path) in [
-      ("--images", images), ("--instructions", instructions), ("--captions", captions),
-    ] {
-      if let path { try requireFile(option, path) }
-    }
+    try requireFile("--images", images)
+    try requireFile("--instructions", instructions)
+    try requireFile("--captions", captions)
     for path in labels { try requireFile("--labels", path) }
-    if let maxTeacherRequests {
-      try require(
-        "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
-    }
-    if let iterations { try require("--iterations", iterations, in: 1...1_000) }
+    try require(
+      "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
+    try require("--iterations", iterations, in: 1...1_000)
     if let learningRate, !(learningRate > 0 && learningRate <= 1) {
       throw ValidationError("--learning-rate must be above 0 and at most 1, such as 1e-4.")
     }
-    if let validationSize { try require("--validation-size", validationSize, in: 1...100_000) }
+    try require("--validation-size", validationSize, in: 1...100_000)
   }
 
   var options: RunOptions {

@@ -26,7 +26,7 @@ struct ShowDashboard: AsyncParsableCommand {
   var allowOtherPort = false
 
   /// The memory limit of this process, whatever requests it receives.
-  private static let memoryMax = 2 << 30
+  private static let memoryMax: rlim_t = 2 << 30
 
   func run() async throws {
     if exitWith == nil {
@@ -36,7 +36,8 @@ struct ShowDashboard: AsyncParsableCommand {
         return
       }
     }
-    limitMemory(to: Self.memoryMax)
+    var limit = rlimit(rlim_cur: Self.memoryMax, rlim_max: Self.memoryMax)
+    _ = setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
     let (listen, folder, parent) = (listen, place.folder, exitWith)
     @Sendable func run(at listen: Endpoint) async throws {
       let server = try StatusServer(
@@ -57,15 +58,10 @@ struct ShowDashboard: AsyncParsableCommand {
     }
     // The dashboard writes nothing, so a signal can safely terminate it at any time.
     do {
-      if let parent { try await whileLives(parent, serve) } else { try await serve() }
+      try await whileLives(parent, serve)
     } catch is CancellationError {
     } catch  where parent != nil {
       throw ComdError.failed("cannot serve the dashboard at \(listen.authority): \(error)")
     }
   }
-}
-
-private func limitMemory(to bytes: Int) {
-  var limit = rlimit(rlim_cur: rlim_t(bytes), rlim_max: rlim_t(bytes))
-  _ = setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
 }

@@ -38,8 +38,7 @@ struct Status: AsyncParsableCommand {
   private func show() async throws {
     if !watch {
       let status = try await AdminClient(runFolder: place.folder).status()
-      try show(status)
-      return
+      return try facts.show(status, or: statusPage(status, rows: .max).joined(separator: "\n"))
     }
     try await untilStopped { [self] in
       let client = try AdminClient(runFolder: place.folder)
@@ -57,13 +56,5 @@ struct Status: AsyncParsableCommand {
         try await Task.sleep(for: .seconds(1))
       }
     }
-  }
-
-  private func show(_ status: StatusReport) throws {
-    if facts.json {
-      try printJSON(status)
-      return
-    }
-    for line in statusPage(status, rows: .max) { printFact(line) }
   }
 }

@@ -68,7 +68,7 @@ struct Work: AsyncParsableCommand {
       discussion: "Also waits indefinitely for a coordinator."))
   var stay = false
   @Option(help: "Number of compute threads.")
-  var threads = availableProcessors()
+  var threads = defaultThreads()
   @Flag(
     name: .customLong("pin"),
     help: ArgumentHelp(
@@ -91,7 +91,6 @@ struct Work: AsyncParsableCommand {
 
   func run() async throws {
     keepFreedMemory()
-    let parent = exitWith
     let (leave, grace) = (Signal(), grace)
     let engine = try engine.map { try EngineSettings.load(file: $0) }
     let end = try await untilStopped(
@@ -99,10 +98,7 @@ struct Work: AsyncParsableCommand {
         leave.raise()
         try? await Task.sleep(for: .seconds(grace))
       },
-      {
-        if let parent { return try await whileLives(parent) { try await work(leave, engine) } }
-        return try await work(leave, engine)
-      })
+      { try await whileLives(exitWith) { try await work(leave, engine) } })
     switch end {
     case .runOver: log("comd: the run is over")
     case .drained: log("comd: this worker was drained")
@@ -169,11 +165,12 @@ struct Work: AsyncParsableCommand {
   }
 }
 
-/// Runs the work until the parent process exits, or returns early if it already has.
+/// Runs the work until the parent process, if any, exits, or returns early if it already has.
 func whileLives<Result: Sendable>(
-  _ parent: Int32, _ work: @escaping @Sendable () async throws -> Result
+  _ parent: Int32?, _ work: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {
-  try await running(work) {
+  guard let parent else { return try await work() }
+  return try await running(work) {
     while getppid() == parent { try await Task.sleep(for: .seconds(1)) }
     log("comd: the parent process has exited; shutting down")
   }

@@ -65,8 +65,7 @@ struct DataCheck: AsyncParsableCommand {
       defer { group.cancelAll() }
       return try check.read()
     }
-    var found = Found(inputs: inputs)
-    found.servers = ServerRequests.all(settings, inputs)
+    var found = Found(inputs: inputs, servers: ServerRequests.all(settings, inputs))
     // A classifier takes minutes, and little memory.
     if inputs.problems.isEmpty, settings.classifier == nil {
       found.memoryBytes = try WorkerMemory(
@@ -74,8 +73,7 @@ struct DataCheck: AsyncParsableCommand {
     }
     if !facts.json { printFact(found.text) }
     guard let trialInputs, trial > 0, settings.classifier == nil else { return found }
-    let estimate = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
-    found.seconds = estimate
+    found.seconds = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
     if !facts.json {
       printFact(found.timeText(iterations: settings.loopMethod(for: inputs).iterations))
     }
@@ -111,7 +109,7 @@ struct DataCheck: AsyncParsableCommand {
         trialInputs, questions: size.questions, conversations: size.conversations,
         to: folder + "/data")
       _ = try await Run(trying: trial, folder: folder + "/run", reporter)
-        .start(.processes(1), threads: availableProcessors())
+        .start(.processes(1), threads: defaultThreads())
       var seconds: [String: Double] = [:]
       let store = try RunStore(reading: folder + "/run")
       let phases = try store.phases()

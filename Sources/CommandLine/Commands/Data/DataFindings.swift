@@ -16,8 +16,6 @@ extension DataCheck {
     var servers: [ServerRequests] = []
     /// For one worker on a machine like this one.
     var seconds: TimeEstimate?
-
-    init(inputs: InputReport) { self.inputs = inputs }
   }
 }
 

@@ -61,10 +61,10 @@ struct Evaluate: AsyncParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
-    if let limit { try require("--limit", limit, in: 1...1_000_000_000) }
+    try require("--limit", limit, in: 1...1_000_000_000)
     try require("--max-new-tokens", maxTokens, in: 1...100_000)
     for model in model { try requireModel("--model", model) }
-    if let predictions { try requireFile("--predictions", predictions) }
+    try requireFile("--predictions", predictions)
     if let data {
       try requireFile("--data", data)
       if EvaluationFormat(rawValue: questions) == nil {
@@ -92,7 +92,7 @@ struct Evaluate: AsyncParsableCommand {
       throw ComdError.failed("\(path): only a judge can score these questions")
     }
     if facts.json {
-      let name = data == nil ? form.rawValue : questions
+      let name = form.rawValue
       for row in rows { try printJSON(EvaluationFacts(row, set, name: name, questions: path)) }
     } else {
       printFact(evaluationText(rows, set, columns: paperColumns(of: form)))
@@ -185,22 +185,12 @@ func distinctNames(ofModels models: [String]) -> [String] {
 /// - Throws: `ComdError` with the line of the first invalid record.
 func readPredictions(_ file: String) throws -> [String: String] {
   struct Record: Decodable {
-    enum Name: Decodable {
-      case text(String)
-      case number(Int)
+    /// A string or an integer.
+    struct Name: Decodable {
+      var text: String
       init(from decoder: any Decoder) throws {
         let value = try decoder.singleValueContainer()
-        if let number = try? value.decode(Int.self) {
-          self = .number(number)
-        } else {
-          self = .text(try value.decode(String.self))
-        }
-      }
-      var text: String {
-        switch self {
-        case .text(let text): text
-        case .number(let number): "\(number)"
-        }
+        text = try (try? value.decode(Int.self))?.description ?? value.decode(String.self)
       }
     }
     var id: Name?

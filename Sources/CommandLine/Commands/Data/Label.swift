@@ -75,8 +75,8 @@ struct Label: AsyncParsableCommand {
       throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
     }
     _ = try recallTargets
-    if let workers { try require("--workers", workers, in: 1...256) }
-    if let cluster { try requireFile("--cluster", cluster) }
+    try require("--workers", workers, in: 1...256)
+    try requireFile("--cluster", cluster)
   }
 
   func run() async throws {
@@ -86,7 +86,7 @@ struct Label: AsyncParsableCommand {
       task.options, agreement: agreement, recall: recallTargets, folder: folder,
       resultsFrom: others.resultsFrom, out: out, verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
-    let threads = min(256, availableProcessors())
+    let threads = defaultThreads()
     let workers = workers ?? labeling.run.defaultWorkers
     let summary: LabelSummary
     do {
@@ -109,6 +109,6 @@ struct Label: AsyncParsableCommand {
     if !summary.certificates.allSatisfy(\.isMet) {
       log("comd: the target is not reached", .warning)
     }
-    if facts.json { try printJSON(summary) } else { printFact(summary.text(out: out)) }
+    try facts.show(summary, or: summary.text(out: out))
   }
 }

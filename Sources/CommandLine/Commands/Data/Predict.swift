@@ -48,8 +48,8 @@ struct Predict: AsyncParsableCommand {
     if ["csv", "tsv", "parquet", "xlsx"].contains(URL(filePath: out).pathExtension.lowercased()) {
       throw ValidationError("--out is written as JSON Lines: use a name such as answers.jsonl.")
     }
-    if let workers { try require("--workers", workers, in: 1...256) }
-    if let cluster { try requireFile("--cluster", cluster) }
+    try require("--workers", workers, in: 1...256)
+    try requireFile("--cluster", cluster)
     if [workers != nil, cluster != nil, Teacher(model).isEndpoint].count(where: \.self) > 1 {
       throw ValidationError("Pass only one of --workers, --cluster and the URL of an endpoint.")
     }

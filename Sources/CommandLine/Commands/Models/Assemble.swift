@@ -53,8 +53,8 @@ struct Assemble: ParsableCommand {
     try requireModel("--language", language)
     try requireModel("--vision", vision)
     try validating { try requireNew("--out", folder: out, isModelFile) }
-    if let layers { try require("--layers", layers, in: 1...10_000) }
-    if let imageSize { try require("--image-size", imageSize, in: 1...4_096) }
+    try require("--layers", layers, in: 1...10_000)
+    try require("--image-size", imageSize, in: 1...4_096)
   }
 
   mutating func run() throws {

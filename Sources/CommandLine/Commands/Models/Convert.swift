@@ -60,7 +60,7 @@ struct Convert: ParsableCommand {
     try validating {
       try requireNew("--out", folder: out) { to == .gguf ? $0.hasSuffix(".gguf") : isModelFile($0) }
     }
-    if let imageSide { try require("--image-side", imageSide, in: 1...16_384) }
+    try require("--image-side", imageSide, in: 1...16_384)
   }
 
   func run() throws {

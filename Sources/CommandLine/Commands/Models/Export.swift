@@ -79,8 +79,7 @@ struct Export: ParsableCommand {
     guard let dir, !isONNX else {
       let metadata = try exportONNX(of: student ?? "\(dir ?? "")/student", to: out, terminal)
       let lines = metadata.sorted(by: <).map { "  \($0): \($1)" }
-      return facts.json
-        ? try printJSON(metadata) : printFact(([out] + lines).joined(separator: "\n"))
+      return try facts.show(metadata, or: ([out] + lines).joined(separator: "\n"))
     }
     let view = try RunStore(reading: dir)
     let trainings = try view.trainings()
@@ -94,12 +93,12 @@ struct Export: ParsableCommand {
         "\(plan.training) is over: its student is in \(dir)/students, or will be at the run's end")
     }
     let blobs = view.blobs
-    let scratch = NSTemporaryDirectory() + "comd-export-\(UUID().uuidString)"
+    let scratch = try makeScratchFolder("export")
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     func folder(ofStudent digest: Digest) throws -> String {
       try blobs.materialize(
-        ModelManifest(parsing: blobs.read(digest)), at: scratch, as: .references)
-      return scratch
+        ModelManifest(parsing: blobs.read(digest)), at: scratch + "/student", as: .references)
+      return scratch + "/student"
     }
     let student: Model
     let step: Int
@@ -128,13 +127,8 @@ struct Export: ParsableCommand {
     if let template = try view.chatTemplate() {
       try write(Data(template.utf8), toFile: out + "/chat_template.jinja")
     }
-    if facts.json {
-      try printJSON(
-        Written(
-          folder: out, iteration: plan.training.iteration, step: step,
-          stepsTotal: plan.stepsTotal))
-    } else {
-      printFact("\(out): \(plan.training), step \(step) of \(plan.stepsTotal)")
-    }
+    let written = Written(
+      folder: out, iteration: plan.training.iteration, step: step, stepsTotal: plan.stepsTotal)
+    try facts.show(written, or: "\(out): \(plan.training), step \(step) of \(plan.stepsTotal)")
   }
 }

@@ -51,8 +51,8 @@ struct Generate: AsyncParsableCommand {
     if !(topP > 0 && topP <= 1) {
       throw ValidationError("--top-p takes a number above 0, up to 1.")
     }
-    if let image { try requireFile("--image", image) }
-    if let schema { try requireFile("--schema", schema) }
+    try requireFile("--image", image)
+    try requireFile("--schema", schema)
   }
 
   func run() async throws {

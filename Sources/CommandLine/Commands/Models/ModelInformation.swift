@@ -82,7 +82,7 @@ struct ModelInformation: ParsableCommand {
     try require("--batch-size", batch, in: 1...4_096)
     try require("--train-tokens", rows, in: 1...1_000_000)
     try require("--lora-rank", rank, in: 1...4_096)
-    if let context { try require("--max-model-len", context, in: 1...10_000_000) }
+    try require("--max-model-len", context, in: 1...10_000_000)
   }
 
   func run() throws {
@@ -96,7 +96,10 @@ struct ModelInformation: ParsableCommand {
     let trained = train ?? (outline.vlm != nil ? .projectorAndLanguage : .all)
     let facts = ModelFacts(
       outline,
-      generation: ModelFacts.Generation(batch: batch, context: context, memory),
+      generation: ModelFacts.Generation(
+        batch: batch, context: context, weightBytes: memory.weights,
+        keyValueBytes: memory.keyValues, activationBytes: memory.activations,
+        featureBytes: memory.features, totalBytes: memory.total),
       training: ModelFacts.Training(
         trained.rawValue, rows: rows,
         outline.trainingMemory(
@@ -105,11 +108,7 @@ struct ModelInformation: ParsableCommand {
           on: compute)),
       hasTokenizer: model.hasSuffix(".gguf")
         || FileManager.default.fileExists(atPath: model + "/tokenizer.json"))
-    if self.facts.json {
-      try printJSON(facts)
-    } else {
-      printFact(facts.text)
-    }
+    try self.facts.show(facts, or: facts.text)
     if let allowed = self.memory.map({ Int($0.count) }), memory.total > allowed {
       throw ComdError.failed("\(MemoryShortage(needed: memory, allowed: allowed))")
     }
@@ -132,15 +131,6 @@ struct ModelFacts: Encodable {
     var activationBytes: Int
     var featureBytes: Int
     var totalBytes: Int
-
-    init(batch: Int, context: Int, _ memory: GenerationMemory) {
-      (self.batch, self.context) = (batch, context)
-      weightBytes = memory.weights
-      keyValueBytes = memory.keyValues
-      activationBytes = memory.activations
-      featureBytes = memory.features
-      totalBytes = memory.total
-    }
   }
 
   struct Training: Encodable {

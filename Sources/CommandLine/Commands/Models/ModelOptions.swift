@@ -8,7 +8,7 @@ import Settings
 /// Threading and precision options.
 package struct ComputeOptions: ParsableArguments {
   @Option(help: "Number of compute threads.")
-  package var threads = availableProcessors()
+  package var threads = defaultThreads()
   @Flag(name: .customLong("pin"), help: "Pin each thread to its own CPU core.")
   package var pinsThreads = false
   @Option(

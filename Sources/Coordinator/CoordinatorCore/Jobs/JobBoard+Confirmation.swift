@@ -97,17 +97,7 @@ extension JobBoard {
       UnconfirmedResult(worker: worker, attempt: report.attempt, result: result))
     if entry.attempts == report.attempt { entry.holder = nil }
     entries[report.job] = entry
-    switch entry.state {
-    case .leased:
-      guard let lease = leases(of: report.job).first(where: { $0.attempt == report.attempt })
-      else { break }
-      endLease(report.job, of: lease.worker)
-      if entries[report.job]?.holders.isEmpty == true { putBack(report.job) }
-    case .waiting:
-      open.remove(report.job)
-      putBack(report.job)
-    case .awaitingLookUp, .following, .quarantined: break
-    }
+    requeue(after: report)
     return false
   }
 

@@ -24,6 +24,7 @@ extension JobBoard {
       effects.note(.invalidMessage(worker, .otherResultType(report.job)))
       return
     }
+    if case .quarantined = entry.state { return }
     switch report.outcome {
     case .success, .fineTuned: succeeded(entry, report, from: worker, at: now, &effects)
     case .failure(let failure): failed(entry, failure, report, from: worker, at: now, &effects)
@@ -34,22 +35,18 @@ extension JobBoard {
     _ entry: Entry, _ report: JobReport, from worker: WorkerID, at now: Moment,
     _ effects: inout Effects
   ) {
-    switch entry.state {
-    case .quarantined: return
-    case .awaitingLookUp, .waiting, .leased, .following:
-      trials[entry.job.request.model, default: ModelTrials()].worked(on: worker)
-      for lease in leases(of: report.job)
-      where lease.worker == worker && lease.attempt == report.attempt {
-        took(now - lease.since, entry.job, on: worker)
-      }
-      if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
-      if mustBeConfirmed(entry), case .success(let result) = report.outcome,
-        !confirm(result, report, from: worker, at: now, &effects)
-      {
-        return
-      }
-      accept(report, from: worker, &effects)
+    trials[entry.job.request.model, default: ModelTrials()].worked(on: worker)
+    for lease in leases(of: report.job)
+    where lease.worker == worker && lease.attempt == report.attempt {
+      took(now - lease.since, entry.job, on: worker)
     }
+    if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
+    if mustBeConfirmed(entry), case .success(let result) = report.outcome,
+      !confirm(result, report, from: worker, at: now, &effects)
+    {
+      return
+    }
+    accept(report, from: worker, &effects)
   }
 
   /// Ends a job and all that have the same request.
@@ -109,10 +106,6 @@ extension JobBoard {
     _ entry: Entry, _ failure: JobFailure, _ report: JobReport, from worker: WorkerID,
     at now: Moment, _ effects: inout Effects
   ) {
-    switch entry.state {
-    case .quarantined: return
-    case .awaitingLookUp, .waiting, .leased, .following: break
-    }
     let lease = leases(of: report.job).first { $0.attempt == report.attempt }
     // Otherwise a worker with many expired attempts could report a failure for all of them at once.
     guard lease != nil || report.attempt == entry.attempts,
@@ -132,7 +125,7 @@ extension JobBoard {
       if !changed.failedOn.contains(worker.name) { changed.failedOn.append(worker.name) }
     } else {
       if !changed.stuckOn.contains(worker.name) { changed.stuckOn.append(worker.name) }
-      clearAffinity(worker.name)
+      open.clearAffinity(worker.name)
     }
     entries[report.job] = changed
     if case .requestRefused = failure, servers.isServed(entry.job.request.model) {
@@ -144,16 +137,18 @@ extension JobBoard {
     } else if changed.failures >= limits.failuresMax {
       quarantine(report.job, .failures(changed.failures, changed.failure), &effects)
     } else {
-      switch entry.state {
-      case .leased:
-        guard let lease else { return }
-        endLease(report.job, of: lease.worker)
-        if entries[report.job]?.holders.isEmpty == true { putBack(report.job) }
-      case .waiting:
-        open.remove(report.job)
-        putBack(report.job)
-      case .awaitingLookUp, .following, .quarantined: return
-      }
+      requeue(after: report)
+    }
+  }
+
+  /// Ends the lease of the reported attempt, and queues the job again unless another worker has it.
+  mutating func requeue(after report: JobReport) {
+    if entries[report.job]?.state == .waiting {
+      open.remove(report.job)
+      putBack(report.job)
+    } else if let lease = leases(of: report.job).first(where: { $0.attempt == report.attempt }) {
+      endLease(report.job, of: lease.worker)
+      if entries[report.job]?.holders.isEmpty == true { putBack(report.job) }
     }
   }
 
@@ -242,9 +237,8 @@ extension JobBoard {
   }
 
   mutating func putBack(_ id: JobID) {
-    guard var entry = entries[id] else { return }
-    entry.state = .waiting
-    entries[id] = entry
+    guard let entry = entries[id] else { return }
+    entries[id]?.state = .waiting
     open.insert(
       entry.job, failedOn: entry.failedOn + entry.stuckOn, attempts: entry.attempts,
       aloneFrom: isSuspect(id) ? entry.aloneFrom : nil, cannotConfirm: entry.cannotConfirm)

@@ -130,12 +130,6 @@ struct JobBoard: Sendable {
   /// Names of the workers that were lost while fine-tuning and have not finished such a job since.
   var trainersLost: Set<String> = []
 
-  init(created: Int64, limits: Limits, timing: Timing) {
-    self.created = created
-    self.limits = limits
-    self.timing = timing
-  }
-
   /// Jobs that a worker holds, in id order.
   func held(by worker: WorkerID) -> [JobID] { held[worker]?.keys.sorted() ?? [] }
   /// In the order of their attempts.
@@ -231,10 +225,9 @@ struct JobBoard: Sendable {
   mutating func give(
     _ id: JobID, to worker: WorkerID, at now: Moment, _ effects: inout Effects
   ) -> Assignment? {
-    guard var entry = entries[id] else { return nil }
-    entry.givenTo.append(worker.name)
+    entries[id]?.givenTo.append(worker.name)
+    guard let entry = entries[id] else { return nil }
     let attempt = entry.attempts
-    entries[id] = entry
     hold(id, worker, attempt: attempt, at: now)
     effects.persist(.leased(id, attempt: attempt, to: worker))
     return Assignment(
@@ -341,12 +334,10 @@ struct JobBoard: Sendable {
   mutating func expire(at now: Moment, _ effects: inout Effects) -> [WorkerID: Int] {
     var missed: [WorkerID: Int] = [:]
     for worker in held.keys.sorted() {
-      var ending: [(id: JobID, lease: Lease)] = []
-      for (id, lease) in held[worker] ?? [:]
-      where lease.until <= now || now - lease.since >= timing.stuckAfter {
-        ending.append((id, lease))
+      let ending = held[worker, default: [:]].filter {
+        $0.value.until <= now || now - $0.value.since >= timing.stuckAfter
       }
-      for (id, lease) in ending.sorted(by: { $0.id < $1.id }) {
+      for (id, lease) in ending.sorted(by: { $0.key < $1.key }) {
         if lease.until <= now {
           if !lease.listed { missed[worker, default: 0] += 1 }
           takeBack(id, from: worker, &effects)
@@ -378,7 +369,4 @@ struct JobBoard: Sendable {
     counts.settled = 0
     quarantined = 0
   }
-
-  /// Lets other workers take the jobs that were reserved for this one, which has their images.
-  mutating func clearAffinity(_ name: String) { open.clearAffinity(name) }
 }

@@ -4,7 +4,6 @@ import Domain
 /// lease to result, in seconds, divided by the answer's token limit.
 struct LatencyEstimator: Sendable {
   private var samples: [Double] = []
-  private var next = 0
   private static let samplesMax = 32
   /// With fewer samples there is no estimate.
   private static let samplesMin = 4
@@ -14,13 +13,8 @@ struct LatencyEstimator: Sendable {
   private static let deviationsUsual = 6.0
 
   mutating func add(_ time: Duration, tokens: Int) {
-    let sample = time.inSeconds / Double(max(tokens, 1))
-    if samples.count < Self.samplesMax {
-      samples.append(sample)
-    } else {
-      samples[next] = sample
-      next = (next + 1) % Self.samplesMax
-    }
+    samples.append(time.inSeconds / Double(max(tokens, 1)))
+    if samples.count > Self.samplesMax { samples.removeFirst() }
   }
 
   /// The longest usual time per token; nil while there are too few samples.

@@ -65,10 +65,6 @@ struct OpenJobs: Sendable {
     count == confirming.values.joined().reduce(0) { $0 + counts[$1, default: 0] }
   }
 
-  func contains(_ job: JobID) -> Bool {
-    waiting[job] != nil || retryFailures[job] != nil || waitingAlone[job] != nil
-  }
-
   /// The worker that is preferred for the job, if any.
   func home(of job: JobID) -> String? { waiting[job]?.lane.home }
 
@@ -125,10 +121,9 @@ struct OpenJobs: Sendable {
   ///   - holdsNothing: whether the worker may be given a job that must run alone.
   ///   - now: such a job may have to wait until then.
   mutating func take(
-    for worker: String, lastModel: Digest?, cached: [Digest],
-    servers: ModelServers = ModelServers(),
-    workersToAvoid: [Digest: Set<String>] = [:],
-    workers: [String], capacity: Int, mayTakeOver: Bool, holdsNothing: Bool, at now: Moment
+    for worker: String, lastModel: Digest?, cached: [Digest], servers: ModelServers,
+    workersToAvoid: [Digest: Set<String>], workers: [String], capacity: Int, mayTakeOver: Bool,
+    holdsNothing: Bool, at now: Moment
   ) -> JobID? {
     func avoids(_ model: Digest) -> Bool {
       !servers.mayCompute(model, worker) || workersToAvoid[model]?.contains(worker) == true
@@ -194,11 +189,9 @@ struct OpenJobs: Sendable {
   }
 
   private func modelsByPreference(lastModel: Digest?, cached: [Digest]) -> [Digest] {
-    let models = countsOfModels.filter { $0.value > 0 }.keys.sorted()
+    let models = countsOfModels.filter { $0.value > 0 }.keys
     func rank(_ model: Digest) -> Int { model == lastModel ? 0 : cached.contains(model) ? 1 : 2 }
-    return models.enumerated()
-      .sorted { (rank($0.element), $0.offset) < (rank($1.element), $1.offset) }
-      .map(\.element)
+    return models.sorted { (rank($0), $0) < (rank($1), $1) }
   }
 
   /// The number of waiting results that this worker can confirm.

@@ -78,9 +78,8 @@ struct RepeatedFailures: Sendable {
 
   /// Sorted by worker.
   var all: [WorkerFailure] {
-    records.keys.sorted().compactMap { name in
-      records[name].map { WorkerFailure(worker: $0.worker, failure: $0.failure) }
-    }
+    records.values.map { WorkerFailure(worker: $0.worker, failure: $0.failure) }
+      .sorted { $0.worker.name < $1.worker.name }
   }
 }
 

@@ -86,11 +86,9 @@ extension RunMachine {
     if let training, !training.failures.records.isEmpty {
       troubles.append(.training(training.plan.training, training.failures.all))
     }
-    for model in scheduler.board.trials.keys.sorted() {
-      guard let failures = scheduler.board.trials[model]?.failures.all, !failures.isEmpty else {
-        continue
-      }
-      troubles.append(.model(model, failures))
+    for (model, trials) in scheduler.board.trials.sorted(by: { $0.key < $1.key })
+    where !trials.failures.records.isEmpty {
+      troubles.append(.model(model, trials.failures.all))
     }
     if let first = scheduler.board.firstQuarantined(1).first {
       troubles.append(.jobs(quarantined: scheduler.board.quarantined, first.reason))

@@ -162,50 +162,36 @@ public struct RunMachine: Sendable {
     tellTrainingOfDepartures(&effects)
     switch message {
     case .reports, .goodbye: break
-    case .hello(var hello):
-      hello.worker = worker
+    case .hello(let hello):
       if hello.served.isEmpty { training?.joined(worker, hello, at: now, &effects) }
     case .heartbeat(let heartbeat):
       training?.heard(heartbeat, of: worker, at: now, &effects)
-      if let id = heartbeat.training, training?.plan.training != id, state.isOver(id) {
-        effects.send(worker, .endTraining(id))
-      }
+      if let id = heartbeat.training { _ = checkActive(id, for: worker, &effects) }
     case .leaving: training?.drain(worker)
     case .trainingStatus(let id, let trainingStatus):
-      trainingHears(id, from: worker, &effects) {
-        $0.heard(trainingStatus, of: worker, at: now, &$1)
-      }
+      guard checkActive(id, for: worker, &effects) else { return }
+      training?.heard(trainingStatus, of: worker, at: now, &effects)
     case .vote(let vote):
-      trainingHears(vote.training, from: worker, &effects) { $0.heard(vote, of: worker, &$1) }
+      guard checkActive(vote.training, for: worker, &effects) else { return }
+      training?.heard(vote, of: worker, &effects)
     case .shardSaved(let id, let step, let saved):
-      trainingHears(id, from: worker, &effects) {
-        $0.heard(saved, step: step, of: worker, at: now, &$1)
-      }
+      guard checkActive(id, for: worker, &effects) else { return }
+      training?.heard(saved, step: step, of: worker, at: now, &effects)
     case .exported(let export):
-      trainingHears(export.training, from: worker, &effects) {
-        $0.heard(export, of: worker, at: now, &$1)
-      }
+      guard checkActive(export.training, for: worker, &effects) else { return }
+      training?.heard(export, of: worker, at: now, &effects)
     case .unreachable(let id, let peers):
-      trainingHears(id, from: worker, &effects) {
-        $0.heard(unreachable: peers, from: worker, at: now, &$1)
-      }
+      guard checkActive(id, for: worker, &effects) else { return }
+      training?.heard(unreachable: peers, from: worker, at: now, &effects)
     }
   }
 
-  /// Forwards a message to the active training run. If the message is about a finished one, the
-  /// worker is told to end it.
-  private mutating func trainingHears(
-    _ id: TrainingID, from worker: WorkerID, _ effects: inout Effects,
-    _ hear: (inout TrainingMachine, inout Effects) -> Void
-  ) {
-    if var present = training, present.plan.training == id {
-      // Set to nil meanwhile, so that its dictionaries are changed in place and not copied.
-      training = nil
-      hear(&present, &effects)
-      training = present
-    } else if state.isOver(id) {
-      effects.send(worker, .endTraining(id))
-    }
+  /// Whether this is the active training run. If it has finished, the worker is told to end it.
+  private func checkActive(_ id: TrainingID, for worker: WorkerID, _ effects: inout Effects) -> Bool
+  {
+    if training?.plan.training == id { return true }
+    if state.isOver(id) { effects.send(worker, .endTraining(id)) }
+    return false
   }
 
   private mutating func tellTrainingOfDepartures(_ effects: inout Effects) {

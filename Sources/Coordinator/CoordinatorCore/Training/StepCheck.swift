@@ -101,9 +101,7 @@ struct StepCheck: Sendable {
     for (name, rank) in contradictions where faulty[name] == nil && weights[name] != nil {
       faulty[name] = (rank, [])
     }
-    return faulty.keys.sorted().compactMap { name in
-      faulty[name].map { (name, $0.rank, $0.confirmedBy) }
-    }
+    return faulty.sorted { $0.key < $1.key }.map { ($0.key, $0.value.rank, $0.value.confirmedBy) }
   }
 
   /// Pairs of members that disagree about a rank.

@@ -24,9 +24,7 @@ extension TrainingMachine {
       shards: round.plan.shards.map { shard in
         shard.replicas.count > 1 ? round.plan.members[shard.owner].worker.name : nil
       }, totals: totals, sums: sums,
-      votes: round.votes.keys.sorted().compactMap { worker in
-        round.votes[worker].map { (worker.name, $0) }
-      })
+      votes: round.votes.sorted { $0.key < $1.key }.map { ($0.key.name, $0.value) })
     check = present
     let faulty = present.wrong
     if !faulty.isEmpty {

@@ -98,10 +98,8 @@ extension TrainingMachine {
   func agreed(_ export: Export, _ effects: inout Effects) -> TrainingExport? {
     let workers = export.results.keys.sorted()
     let counts = Dictionary(export.results.values.map { ($0, 1) }, uniquingKeysWith: +)
-    let best = workers.compactMap { export.results[$0] }.enumerated().max { a, b in
-      let (countA, countB) = (counts[a.element] ?? 0, counts[b.element] ?? 0)
-      return countA == countB ? a.offset > b.offset : countA < countB
-    }?.element
+    let best = workers.compactMap { export.results[$0] }
+      .max { counts[$0, default: 0] < counts[$1, default: 0] }
     guard let best else { return nil }
     for worker in workers {
       guard let other = export.results[worker], other.weights != best.weights else { continue }

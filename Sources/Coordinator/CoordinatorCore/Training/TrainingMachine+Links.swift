@@ -51,10 +51,6 @@ extension TrainingMachine {
     }
   }
 
-  func hasBrokenLink(_ worker: WorkerID) -> Bool {
-    brokenLinks[worker] != nil || brokenLinks.values.contains { $0[worker] != nil }
-  }
-
   /// The workers to exclude so that the rest can all reach each other.
   ///
   /// The worker with the most broken links is excluded first. Ties go to one that several workers

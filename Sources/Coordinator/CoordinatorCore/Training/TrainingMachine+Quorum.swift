@@ -53,8 +53,7 @@ extension TrainingMachine {
   func hasWeights(_ participant: Participant) -> Bool {
     if participant.weightsAt == position { return true }
     guard let since = participant.memberSince else { return false }
-    let gradientFormat = plan.arguments.gradientFormat
-    return gradientFormat == .f32
+    return plan.arguments.gradientFormat == .f32
       || participant.weightsAt.map { since <= $0 && $0 < position } ?? false
   }
 
@@ -109,9 +108,7 @@ extension TrainingMachine {
     gatherUntil = now + timing.gatherPatience
     for worker in participants.keys.sorted() {
       participants[worker]?.trainingStatus = nil
-      participants[worker]?.kept = nil
-      participants[worker]?.weightsAt = nil
-      participants[worker]?.memberSince = nil
+      participants[worker]?.loseState()
       tell(worker, .prepareTraining(planForJoiners), at: now, &effects)
     }
     mode = .between
@@ -125,7 +122,7 @@ extension TrainingMachine {
     if record.isExcluded { return .wrongSums }
     if participant.draining { return .drained }
     if let failure = participant.failure { return .failed(failure) }
-    if hasBrokenLink(worker) { return .unreachable }
+    if brokenLinks[worker] != nil || isReported(worker) { return .unreachable }
     return record.suspendedUntil == nil ? .left : .late
   }
 
@@ -159,8 +156,8 @@ extension TrainingMachine {
     let whole = members.indices.filter { hasWeights(members[$0].1) }
     let staying = whole.filter { !members[$0].1.draining }
     let able = staying.isEmpty ? whole : staying
-    let known = able.compactMap { members[$0].1.pace }.sorted()
-    let usual = known.isEmpty ? 1 : known[known.count / 2]
+    let known = able.compactMap { members[$0].1.pace }
+    let usual = known.isEmpty ? 1 : median(known)
     // Small differences are noise and should not move ranks.
     let paces = able.map { member -> Double in
       let pace = members[member].1.pace ?? usual

@@ -133,8 +133,8 @@ extension TrainingMachine {
               rankOwners: ranks, shardOwners: shards.map(\.owner), members: members.count
             ).trafficExcess,
           new: members.filter { !lastMembers.contains($0) },
-          gone: lastMembers.filter { !members.contains($0) }.map { ($0, whyNot($0)) }
-            .map { GoneMember(worker: $0.0, reason: $0.1) }))
+          gone: lastMembers.filter { !members.contains($0) }
+            .map { GoneMember(worker: $0, reason: whyNot($0)) }))
       lastMembers = members
     }
     return StepPlan(

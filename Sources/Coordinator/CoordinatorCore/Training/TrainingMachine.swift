@@ -14,8 +14,8 @@ import ExchangePlan
 /// is sent after each step. Then it computes, and shards move to it.
 struct TrainingMachine: Sendable {
   struct Participant: Sendable {
-    var endpoint: String
-    var publicKey: String
+    var endpoint = ""
+    var publicKey = ""
     /// As last reported; nil if unknown.
     var trainingStatus: TrainingStatus?
     /// When it was last sent a message, which is repeated if it seems to be lost.
@@ -228,14 +228,11 @@ struct TrainingMachine: Sendable {
     if known?.endpoint != hello.peerEndpoint || known?.publicKey != hello.peerPublicKey {
       hasNewPeers = true
     }
-    var participant =
-      known
-      ?? Participant(endpoint: hello.peerEndpoint, publicKey: hello.peerPublicKey, toldAt: now)
+    var participant = known ?? Participant(toldAt: now)
     participant.endpoint = hello.peerEndpoint
     participant.publicKey = hello.peerPublicKey
-    participant.toldAt = now
     participants[worker] = participant
-    effects.send(worker, .prepareTraining(planForJoiners))
+    tell(worker, .prepareTraining(planForJoiners), at: now, &effects)
   }
 
   /// The plan for workers that join. They need no checkpoint if members can send them the state.
@@ -291,21 +288,15 @@ struct TrainingMachine: Sendable {
   }
 
   mutating func heard(_ vote: StepVote, of worker: WorkerID, _ effects: inout Effects) {
+    let invalid = InvalidMessage.vote(vote.training, step: vote.step, attempt: vote.attempt)
     guard case .stepping(var round) = mode, vote.attempt == round.plan.attempt else {
-      if vote.attempt > attempt {
-        effects.note(
-          .invalidMessage(worker, .vote(vote.training, step: vote.step, attempt: vote.attempt)))
-      }
+      if vote.attempt > attempt { effects.note(.invalidMessage(worker, invalid)) }
       return
     }
     guard vote.step == round.plan.step,
       let place = round.plan.members.firstIndex(where: { $0.worker == worker }),
       round.isComplete(vote, of: place)
-    else {
-      effects.note(
-        .invalidMessage(worker, .vote(vote.training, step: vote.step, attempt: vote.attempt)))
-      return
-    }
+    else { return effects.note(.invalidMessage(worker, invalid)) }
     round.votes[worker] = vote
     mode = .stepping(round)
     let ranks = round.plan.rankOwners.count { $0 == place }

@@ -18,8 +18,6 @@ public struct BlobTracker: Sendable {
   public static let blobsMax = 65_536
   /// Workers remembered for each blob: the latest ones.
   static let holdersMax = 32
-  /// Sources named to a worker that asks for a blob.
-  static let namedMax = blobSourcesMax
   /// How often the coordinator sends a small blob; after that, workers that have it send it.
   public static let copiesOfSmall = 2
 
@@ -39,14 +37,14 @@ public struct BlobTracker: Sendable {
   public mutating func want(_ blob: Digest, isSmall: Bool, by name: String) -> Way {
     var entry = touch(blob)
     let others = entry.holders.filter { $0 != name }
-    let named = Array(others.prefix(Self.namedMax))
+    let named = Array(others.prefix(blobSourcesMax))
     if isSmall, entry.copies < Self.copiesOfSmall || named.isEmpty {
       entry.copies += 1
       add(name, to: &entry)
       entries[blob] = entry
       return .coordinator
     }
-    entry.holders = others.dropFirst(Self.namedMax) + named
+    entry.holders = others.dropFirst(blobSourcesMax) + named
     add(name, to: &entry)
     entries[blob] = entry
     return .workers(named)

@@ -81,7 +81,7 @@ struct Scheduler: Sendable {
     guard registry.disconnected(worker, at: now) else { return }
     eligibleWorkers = nil
     effects.note(.disconnected(worker))
-    board.clearAffinity(worker.name)
+    board.open.clearAffinity(worker.name)
   }
 
   private mutating func greet(
@@ -104,10 +104,9 @@ struct Scheduler: Sendable {
       refusals[worker.name] = nil
       if let replaced {
         forget(replaced, isLoss: true, &effects)
-        effects.note(.left(replaced, .replaced(incarnation: worker.incarnation)))
-        effects.persist(
-          .workerLeft(
-            replaced, reason: Departure.replaced(incarnation: worker.incarnation).description))
+        let departure = Departure.replaced(incarnation: worker.incarnation)
+        effects.note(.left(replaced, departure))
+        effects.persist(.workerLeft(replaced, reason: departure.description))
       }
       board.releaseOtherIncarnations(of: worker, at: now, &effects)
       board.servers.joined(worker.name, served: hello.served)
@@ -214,7 +213,7 @@ struct Scheduler: Sendable {
     persistBusy(worker, &effects)
     let isOnly = registry.names.allSatisfy { $0 == worker.name }
     board.release(worker, isLoss: isLoss, isOnly: isOnly, at: clock.now, &effects)
-    board.clearAffinity(worker.name)
+    board.open.clearAffinity(worker.name)
     offerJobsToAll()
     workersWantingJobs.remove(worker.name)
     effects.departed.append(worker)
@@ -231,16 +230,15 @@ struct Scheduler: Sendable {
       guard let joined = registry.workers[name] else { return }
       eligibleWorkers = nil
       registry.update(joined.id) { $0.draining = true }
-      board.clearAffinity(name)
+      board.open.clearAffinity(name)
       leaving.insert(joined.id)
     case .revoke(let name):
-      let id = registry.workers[name]?.id
-      registry.revoke(name)
+      registry.revoked.insert(name)
       absentWorkers.remove(name)
-      guard let id else { return }
+      guard let id = registry.workers[name]?.id else { return }
       effects.send(id, .refused(.revoked))
       leave(id, .revoked, &effects)
-    case .unrevoke(let name): registry.unrevoke(name)
+    case .unrevoke(let name): registry.revoked.remove(name)
     }
   }
 
@@ -256,7 +254,7 @@ struct Scheduler: Sendable {
       at: now, timing: board.timing, patience: clock.patience)
     for (worker, silence) in judged.suspected {
       effects.note(.suspected(worker, silence: silence))
-      board.clearAffinity(worker.name)
+      board.open.clearAffinity(worker.name)
     }
     for (worker, departure) in judged.lost { leave(worker, departure, &effects) }
     for (worker, count) in board.expire(at: now, &effects).sorted(by: { $0.key < $1.key }) {
@@ -331,7 +329,7 @@ struct Scheduler: Sendable {
   private mutating func holdBack(_ worker: WorkerID, missed: Int, at now: Moment) {
     let timing = board.timing
     eligibleWorkers = nil
-    board.clearAffinity(worker.name)
+    board.open.clearAffinity(worker.name)
     registry.update(worker) { joined in
       joined.missedLeases += missed
       let doublings = min(joined.missedLeases, 5)

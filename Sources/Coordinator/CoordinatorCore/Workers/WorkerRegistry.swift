@@ -6,7 +6,6 @@ struct JoinedWorker: Sendable {
 
   let id: WorkerID
   var hello: WorkerHello
-  let joinedAt: Moment
   private(set) var heardAt: Moment
   private(set) var health = Health.alive
   /// When its connection ended; nil if a message has arrived since.
@@ -29,13 +28,6 @@ struct JoinedWorker: Sendable {
   /// Consecutive leases that expired without the worker ever listing the job.
   var missedLeases = 0
   var heldBackUntil = Moment.zero
-
-  init(id: WorkerID, hello: WorkerHello, joinedAt: Moment) {
-    self.id = id
-    self.hello = hello
-    self.joinedAt = joinedAt
-    heardAt = joinedAt
-  }
 
   /// Notes that a message arrived from the worker.
   mutating func heard(at now: Moment) {
@@ -90,7 +82,7 @@ struct WorkerRegistry: Sendable {
   private(set) var workers: [String: JoinedWorker] = [:]
   /// Sorted.
   private(set) var names: [String] = []
-  private(set) var revoked: Set<String>
+  var revoked: Set<String>
   private(set) var kernelSet: String?
   /// The kernel set of each worker that has sent a hello, by name. The majority's set applies until
   /// a result depends on it; otherwise the first worker could lock out all others.
@@ -158,7 +150,7 @@ struct WorkerRegistry: Sendable {
       return .again
     }
     if let earlier { fence(earlier.id) }
-    workers[id.name] = JoinedWorker(id: id, hello: hello, joinedAt: now)
+    workers[id.name] = JoinedWorker(id: id, hello: hello, heardAt: now)
     names.append(id.name)
     names.sort()
     return .joined(replacing: earlier?.id)
@@ -228,10 +220,6 @@ struct WorkerRegistry: Sendable {
     workers[id.name] = nil
     names.removeAll { $0 == id.name }
   }
-
-  mutating func revoke(_ name: String) { revoked.insert(name) }
-
-  mutating func unrevoke(_ name: String) { revoked.remove(name) }
 
   private mutating func fence(_ id: WorkerID) {
     remove(id)

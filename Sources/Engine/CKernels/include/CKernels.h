@@ -221,13 +221,13 @@ typedef struct {
 
 void ck_argmax_run(ck_pool *pool, const ck_argmax *work);
 
-/// Rotates pairs of values in each head: (i, i + size/2), or with `interleaved` (2i, 2i + 1).
+/// Rotates pairs of values in each head: (i, i + size/2).
 typedef struct {
   size_t rows, heads, size;
   float *x;
   const int32_t *positions;
   const float *cosines, *sines;  // (positions, size / 2)
-  bool interleaved, inverse;
+  bool inverse;
 } ck_rotation;
 
 void ck_rotate(ck_pool *pool, const ck_rotation *work);

@@ -51,12 +51,6 @@ public struct SlidingWindow: Hashable, Sendable {
   /// Base of the rotary angles in these layers, which then ignore `ropeScaling`; nil: the same
   /// angles as in the other layers.
   public var ropeBase: Double?
-
-  public init(size: Int, layers: [Int], ropeBase: Double? = nil) {
-    self.size = size
-    self.layers = layers
-    self.ropeBase = ropeBase
-  }
 }
 
 /// The shape of a decoder.

@@ -32,9 +32,7 @@ private func readGGUF(_ file: GGUFFile, _ decoder: inout DecoderConfig) throws(F
   guard case .integers(let sections) = file.metadata[key], sections.count >= 3,
     sections.allSatisfy({ $0 >= 0 && $0 <= 65_536 })
   else {
-    throw file.failure(
-      key, file.metadata[key].map { .malformed(found: $0.kind) } ?? .missing,
-      expected: "the numbers of frequencies for time, row and column")
+    throw file.unexpected(key, expected: "the numbers of frequencies for time, row and column")
   }
   decoder.ropeSections = sections.prefix(3).map { Int($0) }
 }

@@ -111,25 +111,23 @@ extension GGUFFile {
       remedy: "use a model of a supported architecture, converted by llama.cpp")
   }
 
+  /// The error for a key that is absent, or has another value than expected.
+  func unexpected(_ key: String, expected: String) -> FormatError {
+    failure(key, metadata[key].map { .malformed(found: $0.kind) } ?? .missing, expected: expected)
+  }
+
   func string(_ key: String) throws(FormatError) -> String {
-    switch metadata[key] {
-    case .string(let value): return value
-    case .some(let other): throw failure(key, .malformed(found: other.kind), expected: "a string")
-    case nil: throw failure(key, .missing, expected: "a string")
-    }
+    if case .string(let value) = metadata[key] { return value }
+    throw unexpected(key, expected: "a string")
   }
 
   func integer(
     _ key: String, default fallback: Int? = nil, in allowed: ClosedRange<Int>
   ) throws(FormatError) -> Int {
     let expected = "an integer from \(allowed.lowerBound) to \(allowed.upperBound)"
-    switch metadata[key] {
-    case .integer(let value) where allowed.contains(Int(value)): return Int(value)
-    case .some(let other): throw failure(key, .malformed(found: other.kind), expected: expected)
-    case nil:
-      guard let fallback else { throw failure(key, .missing, expected: expected) }
-      return fallback
-    }
+    if case .integer(let value) = metadata[key], allowed.contains(Int(value)) { return Int(value) }
+    guard metadata[key] == nil, let fallback else { throw unexpected(key, expected: expected) }
+    return fallback
   }
 
   /// Reads a float that was stored as f32 as the decimal number that was meant: 1e-05 and not
@@ -152,11 +150,8 @@ extension GGUFFile {
   }
 
   func bool(_ key: String, default fallback: Bool) throws(FormatError) -> Bool {
-    switch metadata[key] {
-    case .bool(let value): return value
-    case .some(let other):
-      throw failure(key, .malformed(found: other.kind), expected: "true or false")
-    case nil: return fallback
-    }
+    if case .bool(let value) = metadata[key] { return value }
+    guard metadata[key] == nil else { throw unexpected(key, expected: "true or false") }
+    return fallback
   }
 }

@@ -122,7 +122,7 @@ private func readTensors(
         expected: "a multiple of \(alignment)")
     }
     let has = UInt64(max(0, reader.file.count - dataStart))
-    let (end, overflow) = header.offset.addingReportingOverflow(UInt64(size.bytes))
+    let (end, overflow) = header.offset.addingReportingOverflow(UInt64(size))
     guard !overflow && end <= has else {
       throw reader.failure(
         subject, .truncated(needsBytes: overflow ? .max : end, hasBytes: has),
@@ -131,7 +131,7 @@ private func readTensors(
     let start = dataStart + Int(header.offset)
     let entry = TensorStore.Entry(
       file: reader.file, encoding: header.encoding, shape: header.shape,
-      bytes: start..<start + size.bytes)
+      bytes: start..<start + size)
     guard entries.updateValue(entry, forKey: header.name) == nil else {
       throw reader.failure(
         subject, .malformed(found: "a duplicate name"), expected: "unique names")

@@ -74,27 +74,16 @@ struct GGUFReader {
   private mutating func array(
     _ kind: GGUFType, count: Int, _ subject: String
   ) throws(FormatError) -> GGUFValue {
+    let items = 0..<count
     switch kind {
     case .string:
-      var strings: [String] = []
-      strings.reserveCapacity(count)
-      for _ in 0..<count { strings.append(try string(subject)) }
-      return .strings(strings)
+      return .strings(try items.map { _ throws(FormatError) in try string(subject) })
     case .bool:
-      var bools: [Bool] = []
-      bools.reserveCapacity(count)
-      for _ in 0..<count { bools.append(try number(UInt8.self, subject) != 0) }
-      return .bools(bools)
+      return .bools(try items.map { _ throws(FormatError) in try number(UInt8.self, subject) != 0 })
     case .float32, .float64:
-      var floats: [Double] = []
-      floats.reserveCapacity(count)
-      for _ in 0..<count { floats.append(try float(kind, subject)) }
-      return .floats(floats)
+      return .floats(try items.map { _ throws(FormatError) in try float(kind, subject) })
     case .uint8, .int8, .uint16, .int16, .uint32, .int32, .uint64, .int64:
-      var integers: [Int64] = []
-      integers.reserveCapacity(count)
-      for _ in 0..<count { integers.append(try integer(kind, subject)) }
-      return .integers(integers)
+      return .integers(try items.map { _ throws(FormatError) in try integer(kind, subject) })
     case .array: preconditionFailure("nested arrays are rejected earlier")
     }
   }

@@ -5,10 +5,7 @@ extension GGUFFile {
     guard case .strings(let texts) = metadata["tokenizer.ggml.tokens"],
       texts.count <= Vocabulary.idMax
     else {
-      throw failure(
-        "tokenizer.ggml.tokens",
-        metadata["tokenizer.ggml.tokens"].map { .malformed(found: $0.kind) } ?? .missing,
-        expected: "at most \(Vocabulary.idMax) strings")
+      throw unexpected("tokenizer.ggml.tokens", expected: "at most \(Vocabulary.idMax) strings")
     }
     var vocabulary = Vocabulary()
     for (id, text) in texts.enumerated() {
@@ -38,9 +35,8 @@ extension GGUFFile {
     let roles = Tokenizer.Roles(
       begin: try name("bos"), end: try name("eos"), unknown: try name("unknown"),
       pad: try name("padding"))
-    let isLlama = stages.decoders != [.byteLevel]
     var prefix: [Int32] = []
-    if try bool("tokenizer.ggml.add_bos_token", default: isLlama) {
+    if try bool("tokenizer.ggml.add_bos_token", default: !stages.isByteLevel) {
       prefix = roles.begin.flatMap { vocabulary[$0] }.map { [$0] } ?? []
     }
     var suffix: [Int32] = []
@@ -72,8 +68,7 @@ extension GGUFFile {
       return AddedTokens([]) { $0 }
     }
     guard case .integers(let types) = value, types.count == texts.count else {
-      throw failure(
-        "tokenizer.ggml.token_type", .malformed(found: value.kind), expected: "one type per token")
+      throw unexpected("tokenizer.ggml.token_type", expected: "one type per token")
     }
     let added = texts.indices.compactMap { id in
       types[id] == 3 || types[id] == 4
@@ -92,8 +87,7 @@ extension GGUFFile {
         key, .unsupported(found: "\"\(rule)\""), expected: "gpt-2, smollm, qwen2 or llama-bpe")
     }
     let normalizers: [Normalizer] = rule == "qwen2" ? [.nfc] : []
-    var options = BytePairModel.Options()
-    options.ignoresMerges = rule == "llama-bpe"
+    let options = BytePairModel.Options(ignoresMerges: rule == "llama-bpe")
     guard case .strings(let written) = metadata["tokenizer.ggml.merges"] else {
       throw failure("tokenizer.ggml.merges", .missing, expected: "strings")
     }
@@ -107,9 +101,7 @@ extension GGUFFile {
     }
     return Stages(
       normalizers: normalizers, splitters: splitters, isByteLevel: true,
-      model: BytePairModel(
-        vocabulary, pairs: merges.pairs, results: merges.results, options: options,
-        forbidden: added.special),
+      model: BytePairModel(vocabulary, merges, options: options, forbidden: added.special),
       decoders: [.byteLevel])
   }
 
@@ -123,9 +115,7 @@ extension GGUFFile {
     guard case .floats(let scores) = metadata[key], scores.count == vocabulary.texts.count,
       scores.allSatisfy(\.isFinite)
     else {
-      throw failure(
-        key, metadata[key].map { .malformed(found: $0.kind) } ?? .missing,
-        expected: "one finite score per token")
+      throw unexpected(key, expected: "one finite score per token")
     }
     let addsSpace = try bool("tokenizer.ggml.add_space_prefix", default: true)
     let unknown = try token("tokenizer.ggml.unknown_token_id").flatMap { vocabulary.text($0) }
@@ -134,7 +124,7 @@ extension GGUFFile {
       normalizers: (addsSpace ? [.prepend("▁")] : []) + [.replace(" ", with: "▁")],
       splitters: [], isByteLevel: false,
       model: BytePairModel(
-        vocabulary, pairs: merges.pairs, results: merges.results,
+        vocabulary, merges,
         options: BytePairModel.Options(
           unknown: unknown, fusesUnknown: true, fallsBackToBytes: true),
         forbidden: added.special),
@@ -166,28 +156,17 @@ private func scoredMerges(
     guard let text, !special.contains(Int32(id)) else { continue }
     let scalars = text.unicodeScalars
     guard scalars.count <= scalarsMax else { continue }
-    var cuts: [Scored] = []
     for (leftCount, cut) in scalars.indices.enumerated().dropFirst() {
       guard let left = vocabulary[String(scalars[..<cut])], !special.contains(left),
         let right = vocabulary[String(scalars[cut...])], !special.contains(right)
       else { continue }
-      cuts.append(
+      scored.append(
         Scored(
           pair: BytePairModel.Pair(left: left, right: right), result: Int32(id),
           score: scores[id], leftCount: leftCount, rightCount: scalars.count - leftCount))
     }
-    scored += cuts.sorted { ($0.pair.left, $0.pair.right) < ($1.pair.left, $1.pair.right) }
   }
   // Ties keep the order of the vocabulary.
-  let ranked = scored.enumerated().sorted { a, b in
-    let (x, y) = (a.element, b.element)
-    return (x.score, x.leftCount, x.rightCount, b.offset)
-      > (y.score, y.leftCount, y.rightCount, a.offset)
-  }
-  var merges = MergeList()
-  for (_, merge) in ranked {
-    merges.pairs.append(merge.pair)
-    merges.results.append(merge.result)
-  }
-  return merges
+  scored.sort { ($0.score, $0.leftCount, $0.rightCount) > ($1.score, $1.leftCount, $1.rightCount) }
+  return MergeList(pairs: scored.map(\.pair), results: scored.map(\.result))
 }

@@ -150,16 +150,6 @@ public struct ImageProcessor: Hashable, Sendable {
   public func pixelValues(
     of image: Image, name: String = "image"
   ) throws(FormatError) -> PixelValues {
-    func requireFit(_ size: Size) throws(FormatError) {
-      let (pixels, overflow) = size.height.multipliedReportingOverflow(by: size.width)
-      guard overflow || pixels > Image.pixelsMax else { return }
-      throw FormatError(
-        file: name, subject: "image",
-        problem: .overLimit(
-          found: overflow ? .max : UInt64(pixels), limit: UInt64(Image.pixelsMax)),
-        expected: "an image that fits when resized to \(size.width)×\(size.height)",
-        remedy: "crop or remove the image")
-    }
     let image = padded(trims ? image.trimmed() : image)
     if let resolutions, let crop {
       let tiles = tiles(of: image, edge: crop.height, resolutions)
@@ -169,7 +159,14 @@ public struct ImageProcessor: Hashable, Sendable {
         imageSize: Size(height: image.height, width: image.width))
     }
     let target = resize.size(of: Size(height: image.height, width: image.width))
-    try requireFit(target)
+    let (area, overflow) = target.height.multipliedReportingOverflow(by: target.width)
+    guard !overflow, area <= Image.pixelsMax else {
+      throw FormatError(
+        file: name, subject: "image",
+        problem: .overLimit(found: overflow ? .max : UInt64(area), limit: UInt64(Image.pixelsMax)),
+        expected: "an image that fits when resized to \(target.width)×\(target.height)",
+        remedy: "crop or remove the image")
+    }
     var result = image.resized(width: target.width, height: target.height, filter)
     if let tileRule {
       let (tiles, grid) = tileRule.tiles(of: result, filter)

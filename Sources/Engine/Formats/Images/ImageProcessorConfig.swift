@@ -72,9 +72,7 @@ extension ImageProcessor {
   /// The bytes of preprocessor_config.json.
   public func encoded() -> [UInt8] {
     func json(_ size: Size) -> JSONValue {
-      .members([
-        ("height", .integer(Int64(size.height))), ("width", .integer(Int64(size.width))),
-      ])
+      .members([("height", .int(size.height)), ("width", .int(size.width))])
     }
     var members: [(String, JSONValue)] = [
       ("image_processor_type", .string(kind.name)), ("do_convert_rgb", .bool(true)),
@@ -220,10 +218,8 @@ func imageResolutions(
     }
   }
   for size in resolutions {
-    for edge in [size.height, size.width] where !edges.contains(edge) || edge % tile != 0 {
-      throw failure("\(size.height) × \(size.width)")
-    }
-    guard size.height / tile * (size.width / tile) <= tilesMax else {
+    let isTiled = [size.height, size.width].allSatisfy { edges.contains($0) && $0 % tile == 0 }
+    guard isTiled, size.height / tile * (size.width / tile) <= tilesMax else {
       throw failure("\(size.height) × \(size.width)")
     }
   }
@@ -231,8 +227,7 @@ func imageResolutions(
 }
 
 func imageResolutions(_ resolutions: [ImageProcessor.Size]) -> JSONValue {
-  .array(
-    resolutions.map { .array([.integer(Int64($0.height)), .integer(Int64($0.width))]) })
+  .array(resolutions.map { .integers([$0.height, $0.width]) })
 }
 
 /// One number for all three channels, or a list of three.

@@ -4,16 +4,13 @@ extension Image {
   /// The image as a PNG file; the same bytes for the same pixels on one version of libpng.
   public func png() -> [UInt8] {
     let (width, height) = (UInt32(width), UInt32(height))
-    return unsafe pixels.withUnsafeBufferPointer { rgb in
-      var count = 0
-      _ = unsafe comd_png_encode(rgb.baseAddress, width, height, nil, &count)
-      return unsafe [UInt8](unsafeUninitializedCapacity: count) { png, written in
-        let status = unsafe comd_png_encode(
-          rgb.baseAddress, width, height, png.baseAddress, &count)
-        // Encoding fails only for lack of memory, and the memory was reserved.
-        precondition(status == COMD_IMAGE_OK, "libpng failed to encode \(width)×\(height) pixels")
-        written = count
-      }
+    var count = 0
+    _ = unsafe comd_png_encode(pixels, width, height, nil, &count)
+    return unsafe [UInt8](unsafeUninitializedCapacity: count) { png, written in
+      let status = unsafe comd_png_encode(pixels, width, height, png.baseAddress, &count)
+      // Encoding fails only for lack of memory, and the memory was reserved.
+      precondition(status == COMD_IMAGE_OK, "libpng failed to encode \(width)×\(height) pixels")
+      written = count
     }
   }
 
@@ -22,12 +19,10 @@ extension Image {
   public func jpeg(quality: Int = 85) -> [UInt8]? {
     // No JPEG of a usual quality is larger than its pixels and the tables.
     var count = pixels.count + 4_096
-    let encoded = unsafe pixels.withUnsafeBufferPointer { rgb in
-      unsafe [UInt8](unsafeUninitializedCapacity: count) { jpeg, written in
-        let status = unsafe comd_jpeg_encode(
-          rgb.baseAddress, UInt32(width), UInt32(height), Int32(quality), jpeg.baseAddress, &count)
-        written = status == COMD_IMAGE_OK ? count : 0
-      }
+    let encoded = unsafe [UInt8](unsafeUninitializedCapacity: count) { jpeg, written in
+      let status = unsafe comd_jpeg_encode(
+        pixels, UInt32(width), UInt32(height), Int32(quality), jpeg.baseAddress, &count)
+      written = status == COMD_IMAGE_OK ? count : 0
     }
     return encoded.isEmpty ? nil : encoded
   }

@@ -128,12 +128,12 @@ private func safetensorsEntries(
         "at most 8 dimensions, none negative")
     }
     guard let offsets = integers(member.value["data_offsets"]), offsets.count == 2,
-      offsets[0] >= 0, offsets[1] >= offsets[0], offsets[1] - offsets[0] == size.bytes
+      offsets[0] >= 0, offsets[1] >= offsets[0], offsets[1] - offsets[0] == size
     else {
       throw failure(
         subject,
         .malformed(found: "data_offsets \(member.value["data_offsets"]?.kind ?? "nothing")"),
-        "two offsets \(size.bytes) bytes apart")
+        "two offsets \(size) bytes apart")
     }
     guard offsets[1] <= file.count - dataStart else {
       throw failure(

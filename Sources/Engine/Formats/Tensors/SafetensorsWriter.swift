@@ -40,15 +40,11 @@ public func writeSafetensors(
   var offset = 0
   for tensor in ordered {
     let end = offset + tensor.shape.reduce(1, *) * encoding(tensor).bytesPerBlock
-    members.append(
-      (
-        tensor.name,
-        .members([
-          ("dtype", .string(encoding(tensor).safetensorsName)),
-          ("shape", .array(tensor.shape.map { .integer(Int64($0)) })),
-          ("data_offsets", .array([.integer(Int64(offset)), .integer(Int64(end))])),
-        ])
-      ))
+    let entry = JSONValue.members([
+      ("dtype", .string(encoding(tensor).safetensorsName)), ("shape", .integers(tensor.shape)),
+      ("data_offsets", .integers([offset, end])),
+    ])
+    members.append((tensor.name, entry))
     offset = end
   }
   var header = JSONValue.members(members).encoded(indented: false)

@@ -189,9 +189,9 @@ public struct TensorStore: Sendable {
   }
 }
 
-/// The number of elements of a shape, and of the bytes they take.
+/// The bytes that a tensor of this shape takes.
 /// - Returns: nil if a number does not fit into 63 bits, or if rows do not consist of whole blocks.
-func storedSize(of shape: [Int], _ encoding: TensorEncoding) -> (elements: Int, bytes: Int)? {
+func storedSize(of shape: [Int], _ encoding: TensorEncoding) -> Int? {
   var elements = 1
   for dimension in shape {
     let (product, overflow) = elements.multipliedReportingOverflow(by: dimension)
@@ -201,5 +201,5 @@ func storedSize(of shape: [Int], _ encoding: TensorEncoding) -> (elements: Int, 
   guard (shape.last ?? 1) % encoding.elementsPerBlock == 0 else { return nil }
   let (bytes, overflow) = (elements / encoding.elementsPerBlock)
     .multipliedReportingOverflow(by: encoding.bytesPerBlock)
-  return overflow ? nil : (elements, bytes)
+  return overflow ? nil : bytes
 }

@@ -35,20 +35,16 @@ struct BytePairModel: Sendable {
   private let words: [TokenText: Int32]
   private let cache = WordCache()
 
-  /// - Parameters:
-  ///   - results: the token that each pair becomes.
-  ///   - forbidden: special tokens; their merges are dropped, so plain text never becomes one.
-  init(
-    _ vocabulary: Vocabulary, pairs: [Pair], results: [Int32], options: Options,
-    forbidden: Set<Int32>
-  ) {
-    precondition(pairs.count == results.count, "a result for every pair")
+  /// - Parameter forbidden: special tokens; their merges are dropped, so plain text never becomes
+  ///   one.
+  init(_ vocabulary: Vocabulary, _ list: MergeList, options: Options, forbidden: Set<Int32>) {
+    precondition(list.pairs.count == list.results.count, "a result for every pair")
     self.options = options
-    self.pairs = pairs
+    pairs = list.pairs
     var merges: [Pair: Merge] = [:]
-    merges.reserveCapacity(pairs.count)
-    for (rank, pair) in pairs.enumerated() where !forbidden.contains(results[rank]) {
-      merges[pair] = Merge(rank: Int32(rank), result: results[rank])
+    merges.reserveCapacity(list.pairs.count)
+    for (rank, pair) in list.pairs.enumerated() where !forbidden.contains(list.results[rank]) {
+      merges[pair] = Merge(rank: Int32(rank), result: list.results[rank])
     }
     self.merges = merges
     unknown = options.unknown.flatMap { vocabulary[$0] }

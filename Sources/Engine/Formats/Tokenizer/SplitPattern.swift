@@ -54,9 +54,7 @@ private func gpt2End(
   if let end = contractionEnd(text, start, folded: false) { return end }
   let first = text[start] == " " && start + 1 < text.count ? start + 1 : start
   switch classes[first] {
-  case .letter: return runEnd(classes, first, .letter)
-  case .number: return runEnd(classes, first, .number)
-  case .other: return runEnd(classes, first, .other)
+  case .letter, .number, .other: return runEnd(classes, first, classes[first])
   case .space, .newline: return restOfSpace(classes, start)
   }
 }

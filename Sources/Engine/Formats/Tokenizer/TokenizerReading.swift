@@ -26,7 +26,9 @@ extension Tokenizer {
     let reader = TokenizerReader(file: name)
     let document = try ConfigObject(file: name, json: parseJSON(json, file: name))
     let settings = try ConfigObject(file: configName, json: parseJSON(config, file: configName))
-    let modelObject = try reader.required(document.object("model"), "model")
+    guard let modelObject = try document.object("model") else {
+      throw reader.failure("model", .missing, "an object")
+    }
     let normalizers = try reader.normalizers(document.object("normalizer"))
     let (splitters, isByteLevel) = try reader.splitters(document.object("pre_tokenizer"))
     let addedTokens = try reader.addedTokens(document)
@@ -83,11 +85,6 @@ struct TokenizerReader {
     FormatError(
       file: file, subject: "key \(subject)", problem: problem, expected: expected,
       remedy: "use the tokenizer.json of a GPT-2, SmolLM, Qwen2, Llama or WordLevel tokenizer")
-  }
-
-  func required(_ object: ConfigObject?, _ key: String) throws(FormatError) -> ConfigObject {
-    guard let object else { throw failure(key, .missing, "an object") }
-    return object
   }
 
   func unsupported(_ object: ConfigObject, _ expected: String) -> FormatError {
@@ -190,12 +187,9 @@ struct TokenizerReader {
       case "WhitespaceSplit": splitters.append(.whitespaceSplit)
       case "Whitespace": splitters.append(.whitespace)
       case "Metaspace":
-        let legacy: PrependScheme =
-          try stage.bool("add_prefix_space", default: true) ? .always : .never
         splitters.append(
           .metaspace(
-            try scalar(stage, "replacement", default: "▁"),
-            try stage.word("prepend_scheme", default: legacy, "always, first or never"),
+            try scalar(stage, "replacement", default: "▁"), try prependScheme(stage),
             splits: try stage.bool("split", default: true)))
       case nil, .some:
         throw unsupported(
@@ -203,6 +197,11 @@ struct TokenizerReader {
       }
     }
     return (splitters, isByteLevel)
+  }
+
+  private func prependScheme(_ stage: ConfigObject) throws(FormatError) -> PrependScheme {
+    let legacy: PrependScheme = try stage.bool("add_prefix_space", default: true) ? .always : .never
+    return try stage.word("prepend_scheme", default: legacy, "always, first or never")
   }
 
   /// A known regular expression whose matches are the words, or a text after which words end.
@@ -252,12 +251,8 @@ struct TokenizerReader {
             start: try stage.integer("start", default: 0, in: 0...1024),
             stop: try stage.integer("stop", default: 0, in: 0...1024)))
       case "Metaspace":
-        let legacy: PrependScheme =
-          try stage.bool("add_prefix_space", default: true) ? .always : .never
         decoders.append(
-          .metaspace(
-            try scalar(stage, "replacement", default: "▁"),
-            try stage.word("prepend_scheme", default: legacy, "always, first or never")))
+          .metaspace(try scalar(stage, "replacement", default: "▁"), try prependScheme(stage)))
       case nil, .some:
         throw unsupported(
           stage, "ByteLevel, Replace, ByteFallback, Fuse, Strip, Metaspace or a Sequence")
@@ -382,7 +377,7 @@ struct TokenizerReader {
       }
     }
     return BytePairModel(
-      vocabulary, pairs: merges.pairs, results: merges.results,
+      vocabulary, merges,
       options: BytePairModel.Options(
         unknown: unknown, fusesUnknown: try object.bool("fuse_unk", default: false),
         fallsBackToBytes: try object.bool("byte_fallback", default: false),

@@ -51,38 +51,23 @@ extension Tokenizer {
     if usesRegex { before.removeLast() }
     let addsSpace = before.last == .prefixSpace
     if addsSpace { before.removeLast() }
-    return before.map { json($0) } + [
-      .members([
-        ("type", .string("ByteLevel")), ("add_prefix_space", .bool(addsSpace)),
-        ("trim_offsets", .bool(true)), ("use_regex", .bool(usesRegex)),
-      ])
-    ]
+    return before.map { json($0) } + [byteLevel(addsSpace: addsSpace, usesRegex: usesRegex)]
   }
 
   private func postProcessor() -> JSONValue {
     if prefixTokens.isEmpty && suffixTokens.isEmpty { return .null }
-    func special(_ id: Int32, _ type: Int64) -> JSONValue {
-      .members([
-        (
-          "SpecialToken",
-          .members([("id", .string(vocabulary.text(id) ?? "")), ("type_id", .integer(type))])
-        )
-      ])
-    }
     func part(_ name: String, _ type: Int64) -> [JSONValue] {
-      let text = JSONValue.members([
-        ("Sequence", .members([("id", .string(name)), ("type_id", .integer(type))]))
-      ])
-      return prefixTokens.map { special($0, type) } + [text]
-        + suffixTokens.map { special($0, type) }
+      func piece(_ kind: String, _ id: String) -> JSONValue {
+        .members([(kind, .members([("id", .string(id)), ("type_id", .integer(type))]))])
+      }
+      func special(_ id: Int32) -> JSONValue { piece("SpecialToken", vocabulary.text(id) ?? "") }
+      return prefixTokens.map(special) + [piece("Sequence", name)] + suffixTokens.map(special)
     }
     let used = Set(prefixTokens + suffixTokens).sorted().map { id -> (String, JSONValue) in
       let text = JSONValue.string(vocabulary.text(id) ?? "")
       return (
         vocabulary.text(id) ?? "",
-        .members([
-          ("id", text), ("ids", .array([.integer(Int64(id))])), ("tokens", .array([text])),
-        ])
+        .members([("id", text), ("ids", .array([.int(id)])), ("tokens", .array([text]))])
       )
     }
     return .members([
@@ -137,6 +122,13 @@ private func json(_ token: AddedToken) -> JSONValue {
   ])
 }
 
+private func byteLevel(addsSpace: Bool, usesRegex: Bool) -> JSONValue {
+  .members([
+    ("type", .string("ByteLevel")), ("add_prefix_space", .bool(addsSpace)),
+    ("trim_offsets", .bool(true)), ("use_regex", .bool(usesRegex)),
+  ])
+}
+
 private func replacement(_ pattern: String, _ content: String) -> JSONValue {
   .members([
     ("type", .string("Replace")), ("pattern", .members([("String", .string(pattern))])),
@@ -184,11 +176,7 @@ private func json(_ splitter: Splitter) -> JSONValue {
 
 private func json(_ decoder: TokenDecoder) -> JSONValue {
   switch decoder {
-  case .byteLevel:
-    .members([
-      ("type", .string("ByteLevel")), ("add_prefix_space", .bool(true)),
-      ("trim_offsets", .bool(true)), ("use_regex", .bool(true)),
-    ])
+  case .byteLevel: byteLevel(addsSpace: true, usesRegex: true)
   case .replace(let pattern, let content): replacement(pattern, content)
   case .byteFallback: .members([("type", .string("ByteFallback"))])
   case .fuse: .members([("type", .string("Fuse"))])

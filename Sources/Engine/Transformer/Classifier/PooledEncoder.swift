@@ -26,7 +26,8 @@ public struct PooledEncoder {
     else { preconditionFailure("a classifier expected") }
     let pooling = PoolingTensors(config, model.layout.taker(of: model.parameters))
     (self.config, self.tower) = (config, tower)
-    self.pooling = isPacked ? pooling?.packed(model.coded, on: compute) : pooling
+    self.pooling =
+      isPacked ? pooling?.packed(Packing(coded: model.coded, compute: compute)) : pooling
   }
 
   /// The most memory that its activations have taken so far.

@@ -40,7 +40,7 @@ struct Decoder {
     config = model.text
     precondition(isPacked || model.isTrainable, "an inference-only model cannot be trained")
     let tensors = model.decoderTensors()
-    weights = isPacked ? tensors.packed(model.coded, on: compute) : tensors
+    weights = isPacked ? tensors.packed(Packing(coded: model.coded, compute: compute)) : tensors
     adapters = model.adapterTensors()
     codedEmbedding = model.coded[weights.embeddingName]
     embeddingRows = model.embeddingRows
@@ -206,8 +206,8 @@ extension Decoder {
       apply(.value, of: index, normed, into: value, rows: rows)
       optionalNorm(rawQuery, layer.queryNorm, into: query)
       optionalNorm(rawKey, layer.keyNorm, into: key)
-      rotate(query, positions: pass.positions, rotary, .halfSplit, on: compute)
-      rotate(key, positions: pass.positions, rotary, .halfSplit, on: compute)
+      rotate(query, positions: pass.positions, rotary, on: compute)
+      rotate(key, positions: pass.positions, rotary, on: compute)
       attend(attentionValues, query, key, value)
       apply(
         .output, of: index, attentionValues, into: attentionOutput ?? attentionResidual, rows: rows)

@@ -87,8 +87,8 @@ extension Decoder {
       dq: dQuery, dk: dKey, dv: dValue, dOut: dAttended, out: state.attentionValues,
       logSumExp: logSumExp, q: state.query, k: state.key, v: state.value, layout, shape,
       on: attending)
-    rotate(dQuery, positions: pass.positions, rotary, .halfSplit, inverse: true, on: compute)
-    rotate(dKey, positions: pass.positions, rotary, .halfSplit, inverse: true, on: compute)
+    rotate(dQuery, positions: pass.positions, rotary, inverse: true, on: compute)
+    rotate(dKey, positions: pass.positions, rotary, inverse: true, on: compute)
     let dRawQuery = furtherNormBackward(
       dQuery, state.rawQuery, layer.queryNorm, gradient.tensors?.queryNorm)
     let dRawKey = furtherNormBackward(

@@ -12,24 +12,14 @@ struct ConstrainedRequests {
     /// Makes the request for a branch; its id is assigned later.
     var request: (TokenTree.Branch) -> RunningRequest
     /// The logprobs of each finished branch; an inner nil marks a branch pruned as too unlikely.
-    fileprivate var known: [Int: [Double]?] = [:]
+    var known: [Int: [Double]?] = [:]
     /// Branches that are being computed, by request id.
-    fileprivate var asked: [Int: Int] = [:]
+    var asked: [Int: Int] = [:]
     /// The cost of the finished branches.
-    fileprivate var cost = WorkCost()
+    var cost = WorkCost()
 
     /// The temperature of `GeneratedAnswer.choiceLogprobs`.
     fileprivate var reportedTemperature: Double { temperature > 0 ? temperature : 1 }
-
-    init(
-      tree: TokenTree, temperature: Double, promptTokens: Int,
-      request: @escaping (TokenTree.Branch) -> RunningRequest
-    ) {
-      self.tree = tree
-      self.temperature = temperature
-      self.promptTokens = promptTokens
-      self.request = request
-    }
   }
 
   /// What to do after a branch has ended.

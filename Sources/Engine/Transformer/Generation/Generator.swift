@@ -80,8 +80,7 @@ public final class Generator {
   /// The most memory that was in use so far, in bytes: weights, KV cache, activations and cached
   /// image features. The tokenizer and the rest of the process are not included.
   public var peakBytes: Int {
-    let weights = 4 * model.parameters.count + model.coded.values.reduce(0) { $0 + $1.bytes }
-    return weights + pool.allocatedBytes + 4 * arena.peakCount + features.bytes
+    model.weightBytes + pool.allocatedBytes + 4 * arena.peakCount + features.bytes
   }
 
   /// Whether the features of the image with this key are cached, so that its pixels are not needed.

@@ -77,16 +77,7 @@ struct PrefixCache {
 
   /// The insertion point: the first sibling whose keys do not sort before these.
   private func place(of keys: ArraySlice<Int>, among siblings: [Int]) -> Int {
-    var (low, high) = (0, siblings.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if nodes[siblings[middle]].keys.lexicographicallyPrecedes(keys) {
-        low = middle + 1
-      } else {
-        high = middle
-      }
-    }
-    return low
+    siblings.indices.partitioningIndex { !nodes[siblings[$0]].keys.lexicographicallyPrecedes(keys) }
   }
 
   /// Caches the pages of a prompt's first `rows` tokens, except tokens that are already cached.

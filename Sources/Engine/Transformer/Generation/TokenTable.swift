@@ -58,11 +58,8 @@ public struct TokenTable: Sendable {
     for length in 1...text.count {
       // Binary search for the first entry that does not precede this prefix.
       let prefix = text.prefix(length)
-      var high = sorted.count
-      while low < high {
-        let middle = (low + high) / 2
-        let precedes = bytes[Int(sorted[middle].token)].lexicographicallyPrecedes(prefix)
-        if precedes { low = middle + 1 } else { high = middle }
+      low = (low..<sorted.count).partitioningIndex {
+        !bytes[Int(sorted[$0].token)].lexicographicallyPrecedes(prefix)
       }
       guard low < sorted.count, bytes[Int(sorted[low].token)].starts(with: prefix) else { break }
       if bytes[Int(sorted[low].token)].count == length { found = sorted[low].token }

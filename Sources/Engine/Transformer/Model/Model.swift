@@ -39,28 +39,22 @@ public struct Model: Sendable {
     config: ModelConfig, adapters: LoRAConfig? = nil, parameters: FloatBuffer,
     tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) {
-    self.config = config
-    self.adapters = adapters
-    layout = ParameterLayout(config, adapters: adapters)
+    let layout = ParameterLayout(config, adapters: adapters)
     precondition(parameters.count == layout.count, "\(layout.count) parameters expected")
-    self.parameters = parameters
-    coded = [:]
-    embeddingRows = nil
-    keyValues = .f32
-    self.tokenizer = tokenizer
-    self.imageProcessor = imageProcessor
+    self.init(
+      config: config, adapters: adapters, layout: layout, parameters: parameters, coded: [:],
+      embeddingRows: nil, purpose: .anything, tokenizer: tokenizer, imageProcessor: imageProcessor)
   }
 
   /// - Precondition: `parameters` matches `layout`, without `coded` and `embeddingRows`.
   init(
-    config: ModelConfig, layout: ParameterLayout, parameters: FloatBuffer,
-    coded: [String: PackedMatrix], embeddingRows: TensorRows?, purpose: ModelPurpose,
-    tokenizer: Tokenizer?,
-    imageProcessor: ImageProcessor? = nil
+    config: ModelConfig, adapters: LoRAConfig? = nil, layout: ParameterLayout,
+    parameters: FloatBuffer, coded: [String: PackedMatrix], embeddingRows: TensorRows?,
+    purpose: ModelPurpose, tokenizer: Tokenizer?, imageProcessor: ImageProcessor? = nil
   ) {
     (self.config, self.layout, self.parameters) = (config, layout, parameters)
     (matmulFormat, keyValues) = (purpose.matmulFormat, purpose.matmulFormat)
-    adapters = nil
+    self.adapters = adapters
     (self.coded, self.embeddingRows) = (coded, embeddingRows)
     (self.tokenizer, self.imageProcessor) = (tokenizer, imageProcessor)
   }

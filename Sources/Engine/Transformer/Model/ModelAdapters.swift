@@ -6,15 +6,20 @@ extension Model {
   /// Initializes new LoRA adapters.
   ///
   /// A is uniform in ±1/√in, as in `peft` (Kaiming uniform with a = √5), and B stays 0, so the
-  /// model's output does not change. Each A has its own random numbers: SplitMix64, seeded with the
-  /// seed and FNV-1a of the tensor's name, like every random tensor here.
+  /// model's output does not change.
   func drawAdapters(seed: UInt64) {
     for parameter in layout.parameters where parameter.name.hasSuffix(".lora_A.weight") {
-      let values = parameters[parameter.range]
-      var stream = SeededRandom(seed: seed ^ fnv1a(parameter.name.utf8))
-      let bound = 1 / Double(parameter.shape[1]).squareRoot()
-      for index in 0..<values.count { values[index] = Float(bound * (2 * stream.unit() - 1)) }
+      drawUniform(parameter, seed: seed)
     }
+  }
+
+  /// Makes a matrix uniform in ±1/√in. Each has its own random numbers: SplitMix64, seeded with the
+  /// seed and FNV-1a of the tensor's name, like every random tensor here.
+  func drawUniform(_ parameter: ParameterLayout.Parameter, seed: UInt64) {
+    let values = parameters[parameter.range]
+    var stream = SeededRandom(seed: seed ^ fnv1a(parameter.name.utf8))
+    let bound = 1 / Double(parameter.shape[1]).squareRoot()
+    for index in 0..<values.count { values[index] = Float(bound * (2 * stream.unit() - 1)) }
   }
 
   /// How much of the adapters' update is left when the merged weights are rounded to bf16: the

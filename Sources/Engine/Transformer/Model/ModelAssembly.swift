@@ -86,10 +86,7 @@ extension Model {
   private func drawProjector(seed: UInt64) throws {
     for parameter in layout.parameters
     where parameter.part == .projector && parameter.name.hasSuffix(".weight") {
-      var stream = SeededRandom(seed: seed ^ fnv1a(parameter.name.utf8))
-      let bound = 1 / Double(parameter.shape[1]).squareRoot()
-      let values = parameters[parameter.range]
-      for index in 0..<values.count { values[index] = Float(bound * (2 * stream.unit() - 1)) }
+      drawUniform(parameter, seed: seed)
     }
     let compute = try Compute()
     let size = try projectedNoise(seed: seed, on: compute).rootMeanSquare

@@ -20,7 +20,7 @@ extension LinearTensors<FloatBuffer> {
 }
 
 /// Where and how the weights of a model are packed.
-private struct Packing {
+struct Packing {
   /// Weights that the model has packed, by name.
   let coded: [String: PackedMatrix]
   let memory = Arena()
@@ -28,10 +28,8 @@ private struct Packing {
 }
 
 extension DecoderTensors<FloatBuffer> {
-  /// - Parameter coded: weights that the model has packed, by name.
-  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
+  func packed(_ packing: Packing) -> Self {
     var tensors = self
-    let packing = Packing(coded: coded, compute: compute)
     for index in layers.indices {
       tensors.layers[index].query.pack(packing)
       tensors.layers[index].key.pack(packing)
@@ -47,12 +45,9 @@ extension DecoderTensors<FloatBuffer> {
 }
 
 extension VisionTensors<FloatBuffer> {
-  /// - Parameters:
-  ///   - layersUsed: how many layers are packed, from the first.
-  ///   - coded: weights that the model has packed, by name.
-  func packed(layersUsed: Int, _ coded: [String: PackedMatrix], on compute: Compute) -> Self {
+  /// - Parameter layersUsed: how many layers are packed, from the first.
+  func packed(layersUsed: Int, _ packing: Packing) -> Self {
     var tensors = self
-    let packing = Packing(coded: coded, compute: compute)
     tensors.patches.pack(packing)
     for index in layers.indices.prefix(layersUsed) {
       for part in layers[index].queryKeyValue.indices {
@@ -67,10 +62,8 @@ extension VisionTensors<FloatBuffer> {
 }
 
 extension PoolingTensors<FloatBuffer> {
-  /// - Parameter coded: weights that the model has packed, by name.
-  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
+  func packed(_ packing: Packing) -> Self {
     var tensors = self
-    let packing = Packing(coded: coded, compute: compute)
     for layer in [\Self.queryKeyValue, \.output, \.first, \.second] {
       tensors[keyPath: layer].pack(packing)
     }
@@ -79,10 +72,8 @@ extension PoolingTensors<FloatBuffer> {
 }
 
 extension ProjectorTensors<FloatBuffer> {
-  /// - Parameter coded: weights that the model has packed, by name.
-  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
+  func packed(_ packing: Packing) -> Self {
     var tensors = self
-    let packing = Packing(coded: coded, compute: compute)
     for (index, level) in levels.enumerated() where !level.isTransposed {
       tensors.levels[index].first.pack(packing)
       tensors.levels[index].second?.pack(packing)

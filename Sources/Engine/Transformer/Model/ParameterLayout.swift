@@ -31,12 +31,8 @@ public struct ParameterLayout: Sendable {
   /// Tensors that are not kept in the vector.
   private let omitted: Set<String>
 
-  public init(_ config: ModelConfig, adapters: LoRAConfig? = nil) {
-    self.init(config, adapters: adapters, omitting: [])
-  }
-
-  init(
-    _ config: ModelConfig, adapters: LoRAConfig? = nil, omitting omitted: Set<String>
+  public init(
+    _ config: ModelConfig, adapters: LoRAConfig? = nil, omitting omitted: Set<String> = []
   ) {
     var found: [Parameter] = []
     func visit(_ part: Part) -> TakeTensor<Void> {
@@ -83,15 +79,13 @@ public struct ParameterLayout: Sendable {
   public subscript(name: String) -> Parameter? { indices[name].map { parameters[$0] } }
 
   /// The range of a part; empty when the model has none.
-  public func range(of part: Part) -> Range<Int> {
-    let members = parameters.filter { $0.part == part }
-    guard let first = members.first, let last = members.last else { return 0..<0 }
-    return first.range.lowerBound..<last.range.upperBound
-  }
+  public func range(of part: Part) -> Range<Int> { range(where: { $0 == part }) }
 
   /// The contiguous range of trainable parameters; empty when the model has no such part.
-  public func range(of trained: TrainedParts) -> Range<Int> {
-    let members = parameters.filter { trained.contains($0.part) }
+  public func range(of trained: TrainedParts) -> Range<Int> { range(where: trained.contains) }
+
+  private func range(where isMember: (Part) -> Bool) -> Range<Int> {
+    let members = parameters.filter { isMember($0.part) }
     guard let first = members.first, let last = members.last else { return 0..<0 }
     return first.range.lowerBound..<last.range.upperBound
   }
@@ -157,14 +151,12 @@ public enum TrainedParts: Int, Hashable, Sendable, CaseIterable {
   case visionAndProjector
 
   public func contains(_ part: ParameterLayout.Part) -> Bool {
-    switch (self, part) {
-    case (_, .unused): false
-    case (_, .projector), (_, .heads): true
-    case (.visionAndProjector, _): part == .vision
-    case (.projector, _), (.projectorAndAdapters, .vision), (.projectorAndAdapters, .language):
-      false
-    case (.projectorAndLanguage, .vision): false
-    case (.projectorAndAdapters, .adapters), (.projectorAndLanguage, _), (.all, _): true
+    switch part {
+    case .unused: false
+    case .projector, .heads: true
+    case .vision: self == .visionAndProjector || self == .all
+    case .adapters: self == .projectorAndAdapters || contains(.language)
+    case .language: self == .projectorAndLanguage || self == .all
     }
   }
 }

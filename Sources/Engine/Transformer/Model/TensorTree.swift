@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTypes
 
 /// The tensors of a model by role, for any kind of handle: ranges of the parameter vector while the
 /// layout is made, views of weights or gradients when it is used.
@@ -44,19 +45,16 @@ struct DecoderLayerTensors<Tensor> {
   let feedForwardOutputNorm: Tensor?
 
   init(_ name: String, _ config: DecoderConfig, _ take: TakeTensor<Tensor>) {
-    let (columns, hidden) = (config.hiddenSize, config.intermediateSize)
-    let queries = config.headCount * config.headSize
-    let keys = config.keyValueHeadCount * config.headSize
-    let attention = "\(name).self_attn"
+    func linear(_ layer: AdaptedLayer, bias: Bool) -> LinearTensors<Tensor> {
+      let (outputs, inputs) = layer.size(in: config)
+      return LinearTensors("\(name).\(layer.path)", out: outputs, in: inputs, bias: bias, take)
+    }
+    let columns = config.hiddenSize
     inputNorm = take("\(name).input_layernorm.weight", [columns])
-    query = LinearTensors(
-      "\(attention).q_proj", out: queries, in: columns, bias: config.queryKeyValueBias, take)
-    key = LinearTensors(
-      "\(attention).k_proj", out: keys, in: columns, bias: config.queryKeyValueBias, take)
-    value = LinearTensors(
-      "\(attention).v_proj", out: keys, in: columns, bias: config.queryKeyValueBias, take)
-    output = LinearTensors(
-      "\(attention).o_proj", out: columns, in: queries, bias: config.attentionOutputBias, take)
+    query = linear(.query, bias: config.queryKeyValueBias)
+    key = linear(.key, bias: config.queryKeyValueBias)
+    value = linear(.value, bias: config.queryKeyValueBias)
+    output = linear(.output, bias: config.attentionOutputBias)
     let traits = config.traits
     func norm(_ part: String, _ columns: Int, if exists: Bool) -> Tensor? {
       exists ? take("\(name).\(part).weight", [columns]) : nil
@@ -67,10 +65,9 @@ struct DecoderLayerTensors<Tensor> {
     // With output norms, Hugging Face's usual name of this norm belongs to attention's output norm.
     let middle = traits.normsOutputs ? "pre_feedforward_layernorm" : "post_attention_layernorm"
     feedForwardNorm = take("\(name).\(middle).weight", [columns])
-    let bias = config.feedForwardBias
-    gate = LinearTensors("\(name).mlp.gate_proj", out: hidden, in: columns, bias: bias, take)
-    up = LinearTensors("\(name).mlp.up_proj", out: hidden, in: columns, bias: bias, take)
-    down = LinearTensors("\(name).mlp.down_proj", out: columns, in: hidden, bias: bias, take)
+    gate = linear(.gate, bias: config.feedForwardBias)
+    up = linear(.up, bias: config.feedForwardBias)
+    down = linear(.down, bias: config.feedForwardBias)
     feedForwardOutputNorm = norm("post_feedforward_layernorm", columns, if: traits.normsOutputs)
   }
 }

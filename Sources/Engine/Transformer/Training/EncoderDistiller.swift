@@ -175,9 +175,7 @@ extension ModelConfig {
     }
     let (own, other) = (try shape(self), try shape(teacher))
     if own != other { throw .shapes(student: own, teacher: other) }
-    if case (.visionLanguage(let a), .visionLanguage(let b)) = (self, teacher),
-      a.modelType != b.modelType
-    {
+    if let a = vlm, let b = teacher.vlm, a.modelType != b.modelType {
       throw .families(student: a.modelType, teacher: b.modelType)
     }
   }

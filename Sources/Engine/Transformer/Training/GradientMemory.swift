@@ -83,14 +83,9 @@ struct GradientScratch {
   func window(_ range: Range<Int>) -> FloatBuffer {
     if range.isEmpty { return layer[0..<0] }
     // The last place that begins at or before the start of the range.
-    var (low, high) = (0, places.count)
-    while low < high {
-      let middle = (low + high) / 2
-      let isBehind = places[middle].range.lowerBound > range.lowerBound
-      if isBehind { high = middle } else { low = middle + 1 }
-    }
-    precondition(low > 0, "a range within the gradient expected, not \(range)")
-    let place = places[low - 1]
+    let next = places.indices.partitioningIndex { places[$0].range.lowerBound > range.lowerBound }
+    precondition(next > 0, "a range within the gradient expected, not \(range)")
+    let place = places[next - 1]
     let start = range.lowerBound - place.range.lowerBound
     return place.memory[start..<start + range.count]
   }

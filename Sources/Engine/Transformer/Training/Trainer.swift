@@ -29,8 +29,8 @@ public final class Trainer {
   private var cache: FeatureCache
   private let parts: GradientParts
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
-  private var scratch: GradientScratch?
-  private var spare: FloatBuffer?
+  private lazy var scratch = GradientScratch(parts)
+  private lazy var spare = FloatBuffer(zeros: trainedRange.count)
   /// The cumulative cost of `gradient`, excluding its `finished` callback. The owner may reset it.
   public var cost = WorkCost()
 
@@ -105,14 +105,7 @@ public final class Trainer {
 
   /// The trainer's own memory for a gradient that takes this many passes.
   private func memory(passes: Int) -> GradientMemory {
-    if passes > 1 {
-      let vector = spare ?? FloatBuffer(zeros: trainedRange.count)
-      spare = vector
-      return .vector(vector)
-    }
-    let room = scratch ?? GradientScratch(parts)
-    scratch = room
-    return .scratch(room)
+    passes > 1 ? .vector(spare) : .scratch(scratch)
   }
 
   /// The loss of samples, without a gradient. The model may be one for inference only.

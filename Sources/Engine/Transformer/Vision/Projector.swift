@@ -20,7 +20,7 @@ struct Projector {
     self.vlm = vlm
     inputs = vlm.featureSize
     outputs = vlm.decoder.hiddenSize
-    weights = isPacked ? tensors.packed(model.coded, on: compute) : tensors
+    weights = isPacked ? tensors.packed(Packing(coded: model.coded, compute: compute)) : tensors
     switch vlm.projector.kind {
     case .linear: activation = nil
     case .mlp(let chosen): activation = chosen

@@ -59,7 +59,8 @@ struct VisionTower {
     let coded = model.frozenTower?.coded ?? model.coded
     weights =
       isPacked || !coded.isEmpty
-      ? tensors.packed(layersUsed: outputs.layers, coded, on: compute) : tensors
+      ? tensors.packed(layersUsed: outputs.layers, Packing(coded: coded, compute: compute))
+      : tensors
     shape = AttentionShape(
       heads: config.headCount, keyValueHeads: config.headCount,
       headSize: config.hiddenSize / config.headCount)
@@ -213,7 +214,7 @@ extension VisionTower {
     guard let rotary else { return }
     let positions = Array(0..<Int32(rotary.positions))
     for x in [query, key] {
-      Kernels.rotate(x, positions: positions, rotary, .halfSplit, inverse: inverse, on: compute)
+      Kernels.rotate(x, positions: positions, rotary, inverse: inverse, on: compute)
     }
   }
 

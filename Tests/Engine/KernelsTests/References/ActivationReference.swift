@@ -76,3 +76,12 @@ private func sigmoidSlope(_ x: Double, _ a: Double) -> Double {
   let s = 1 / (1 + exp(-a * x))
   return s + a * x * s * (1 - s)
 }
+
+extension GateActivation {
+  var activation: Activation {
+    switch self {
+    case .silu: .silu
+    case .geluTanh: .geluTanh
+    }
+  }
+}

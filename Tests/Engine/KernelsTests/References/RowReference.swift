@@ -124,8 +124,7 @@ func rmsNormBackwardReference(
 
 /// The reference implementation of `rotate`.
 func rotateReference(
-  _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, _ pairing: RotaryPairing,
-  inverse: Bool = false
+  _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, inverse: Bool = false
 ) {
   guard !positions.isEmpty else { return }
   let (size, half) = (table.headSize, table.headSize / 2)
@@ -134,11 +133,7 @@ func rotateReference(
   for (row, position) in positions.enumerated() {
     for head in stride(from: row * columns, to: (row + 1) * columns, by: size) {
       for i in 0..<half {
-        let (first, second) =
-          switch pairing {
-          case .halfSplit: (head + i, head + i + half)
-          case .interleaved: (head + 2 * i, head + 2 * i + 1)
-          }
+        let (first, second) = (head + i, head + i + half)
         let cosine = table.cosines[Int(position) * half + i]
         let sine = table.sines[Int(position) * half + i] * (inverse ? -1 : 1)
         let (a, b) = (x[first], x[second])
