@@ -14,4 +14,4 @@ class WheelContentsTests(unittest.TestCase):
 
     def test_the_expression_names_each_license_once(self):
         bundled = [component(name, "1") for name in ("swift-nio", "Yams", "curl")]
-        self.assertEqual(license_expression(bundled), "Apache-2.0 AND MIT AND curl")
+        self.assertEqual(license_expression(bundled), "Apache-2.0 AND ISC AND MIT AND curl")

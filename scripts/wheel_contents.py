@@ -22,14 +22,14 @@ SWIFT = "Apache-2.0 WITH Swift-exception"
 # such as its build scripts, may have other licenses.
 LICENSES = {
     "brotli": "MIT",
-    "curl": "curl",
-    "giflib": "MIT",
+    "curl": "curl AND ISC",
+    "giflib": "MIT AND ISC",
     "libjpeg-turbo": "IJG AND BSD-3-Clause AND Zlib",
     "libpng1.6": "libpng-2.0",
-    "libsodium": "ISC",
+    "libsodium": "ISC AND BSD-2-Clause AND CC0-1.0 AND LicenseRef-Public-Domain",
     "libstb": "MIT",
     "libwebp": "BSD-3-Clause",
-    "libzstd": "BSD-3-Clause",
+    "libzstd": "BSD-3-Clause AND MIT",
     "nghttp2": "MIT",
     "openssl": "Apache-2.0",
     "protobuf-c": "BSD-2-Clause",
@@ -44,7 +44,6 @@ LICENSES = {
     "swift-collections": SWIFT,
     "swift-log": "Apache-2.0",
     "swift-nio": "Apache-2.0 AND MIT",  # with llhttp
-    "swift-system": SWIFT,
     "yams": "MIT",
 }
 # manylinux takes these from the user's system.
@@ -103,6 +102,8 @@ def debian_sources(comd, libraries):
 def other_components():
     yield component("generic/swift", re.search(r"version (\S+)", output("swift", "--version"))[1])
     for pin in json.loads((TOP / "Package.resolved").read_text())["pins"]:
+        if pin["identity"] == "swift-system":  # only for a part of SwiftNIO that is not linked
+            continue
         location = pin["location"].removeprefix("https://").removesuffix(".git")
         yield component(f"swift/{location}", pin["state"]["version"])
     script = (TOP / "Sources/Coordinator/CPages/files/dygraph.min.js").read_text()
