@@ -11,11 +11,13 @@ No arm sees a reference answer. Rerun an interrupted command to resume it.
 """
 
 import argparse
+import contextlib
 import json
 import math
 import pathlib
 import random
 import re
+import sqlite3
 import statistics
 import subprocess
 
@@ -36,6 +38,8 @@ ARMS = {
     },
     "paper": {"iterations": 2, "preset": "paper", "check_judge": False, "scores": "preference"},
 }
+# The codes of Sources/Coordinator/Store/Codes.swift.
+PURPOSES = {"answers": 0, "judgments": 2, "new instructions": 3}
 NORMAL = statistics.NormalDist().inv_cdf(0.975)
 
 
@@ -94,8 +98,8 @@ def config(arm, chosen):
     }
 
 
-def correct(model, name, test, chosen):
-    """For each test question, whether the model's most likely letter is right."""
+def letters(model, name, test, chosen):
+    """The model's most likely letter for each test question."""
     folder = chosen.work / "answers" / name
     folder.mkdir(parents=True, exist_ok=True)
     command = [chosen.comd, "eval", "scienceqa", "--data", chosen.work / "test", "--model", model]
@@ -104,21 +108,15 @@ def correct(model, name, test, chosen):
         command += ["--features", chosen.work / "features"]
     subprocess.run(command, check=True)
     saved = read_lines(next(folder.glob("*.answers.jsonl")))
-    letters = {line["id"]: line.get("choice") for line in saved}
-    return [letters[record["id"]] == record["answer"] for record in test]
+    choices = {line["id"]: line.get("choice") or "-" for line in saved}
+    return "".join(choices[record["id"]] for record in test)
 
 
 def requests(run):
-    """What the requests of a finished run were for."""
-    iterations = json.loads((run / "report.json").read_text())["iterations"]
-    assessed = sum(one.get("assessment", {}).get("instructions", 0) for one in iterations)
-    counts = {
-        "answers": iterations[-1]["pools"]["cache"],
-        "judgments": 2 * assessed if "scores" in ARMS[run.name] else 0,
-        "new instructions": sum(one.get("augmentation", {}).get("asked", 0) for one in iterations),
-    }
-    parts = ", ".join(f"{count} for {what}" for what, count in counts.items() if count)
-    return f"{run.name}: {sum(counts.values())} requests ({parts})"
+    """What the requests of a finished run were for. Its report does not count the judge's."""
+    with contextlib.closing(sqlite3.connect(run / "run.sqlite")) as database:
+        jobs = dict(database.execute("SELECT purpose, count(*) FROM jobs GROUP BY purpose"))
+    return {what: jobs[code] for what, code in PURPOSES.items() if code in jobs}
 
 
 def cell(right, baseline):
@@ -131,7 +129,11 @@ def cell(right, baseline):
     return f"{text} ({statistics.mean(gains):+.1f} ± {half:.1f})"
 
 
-def table(results, test, baseline):
+def table(answers, test, baseline):
+    results = {
+        name: [letter == record["answer"] for letter, record in zip(given, test, strict=True)]
+        for name, given in answers.items()
+    }
     groups = {
         "all": range(len(test)),
         "with an image": [i for i, record in enumerate(test) if record.get("image")],
@@ -147,17 +149,20 @@ def table(results, test, baseline):
     return "".join("| " + " | ".join(row) + " |\n" for row in rows)
 
 
-def main():
-    parser = argparse.ArgumentParser(usage=__doc__)
+def options(usage):
+    parser = argparse.ArgumentParser(usage=usage)
     parser.add_argument("data", type=lambda text: pathlib.Path(text).resolve())
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/scienceqa")
     parser.add_argument("--requests", type=int, default=1000)
     parser.add_argument("--questions", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=1)
-    chosen = parser.parse_args()
-    work = chosen.work
+    return parser
 
+
+def prepare(chosen):
+    """Writes the questions and the models into --work. Returns the test questions and the pool."""
+    work = chosen.work
     test, pool = split(chosen.data, chosen.questions, chosen.seed)
     print(f"{len(test)} test questions, {len(pool)} in the pool", flush=True)
     (work / "test").mkdir(parents=True, exist_ok=True)
@@ -167,23 +172,36 @@ def main():
         for record in test
     ]
     write_lines(work / "test/test.jsonl", located)
-
-    results = {}
     for name, model in MODELS.items():
         if not (work / name).exists():  # one tile is more than these images have
             convert = ["model", "convert", model, "--image-side", "512", "--out", work / name]
             subprocess.run([chosen.comd, *convert], check=True)
-        results[name] = correct(work / name, name, test, chosen)
+    return test, pool
+
+
+def distill(arm, settings, chosen):
+    """Runs one arm, and returns the folder of its student."""
+    work = chosen.work
+    (work / f"{arm}.yaml").write_text(json.dumps(settings, indent=2))
+    command = [chosen.comd, "run", "--config", work / f"{arm}.yaml", "--dir", work / arm]
+    if arm != "plain" and (work / "plain").exists():  # a reused answer counts toward the limit too
+        command += ["--results-from", work / "plain"]
+    subprocess.run(command, check=True)
+    return work / arm / "student"
+
+
+def main():
+    chosen = options(__doc__).parse_args()
+    test, _ = prepare(chosen)
+    models = {name: letters(chosen.work / name, name, test, chosen) for name in MODELS}
+    arms = {
+        arm: letters(distill(arm, config(arm, chosen), chosen), arm, test, chosen) for arm in ARMS
+    }
+    print(table(models | arms, test, "untrained"), table(arms, test, "plain"), sep="\n")
     for arm in ARMS:
-        (work / f"{arm}.yaml").write_text(json.dumps(config(arm, chosen), indent=2))
-        command = [chosen.comd, "run", "--config", work / f"{arm}.yaml", "--dir", work / arm]
-        # A reused answer counts toward the limit too.
-        reuse = [] if arm == "plain" else ["--results-from", work / "plain"]
-        subprocess.run([*command, *reuse], check=True)
-        results[arm] = correct(work / arm / "student", arm, test, chosen)
-    arms = {arm: results[arm] for arm in ARMS}
-    print(table(results, test, "untrained"), table(arms, test, "plain"), sep="\n")
-    print(*(requests(work / arm) for arm in ARMS), sep="\n")
+        counts = requests(chosen.work / arm)
+        parts = ", ".join(f"{count} for {what}" for what, count in counts.items())
+        print(f"{arm}: {sum(counts.values())} requests ({parts})")
 
 
 if __name__ == "__main__":
