@@ -1,23 +1,18 @@
 #!/usr/bin/env python3
-"""Records the arms of Examples/scienceqa/run.py, and variants of its plain distillation.
+"""Records the arms of Examples/scienceqa/run.py one at a time, as each can take an hour.
 
 usage: scienceqa.py SCIENCEQA [--comd FILE] [--work DIR] [--seed N] [MODEL...]
 
-A MODEL is teacher, untrained, an arm of the example, or:
-  longer      plain, with three epochs, at the learning rates of a task's student
-  references  plain, with the right answers instead of the teacher's; it needs `longer` first
+A MODEL is teacher, untrained, or an arm of the example.
 Each model's letters are appended to scienceqa.jsonl. The table is of all models in that file.
 """
 
-import contextlib
 import importlib.util
 import json
 import pathlib
-import sqlite3
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "scienceqa.jsonl"
-LONGER = {"num_train_epochs": 3, "learning_rate": 1e-3, "projector_learning_rate": 1e-4}
 
 # This folder has a run.py of its own.
 source = importlib.util.spec_from_file_location("example", HERE / "../../Examples/scienceqa/run.py")
@@ -25,45 +20,22 @@ example = importlib.util.module_from_spec(source)
 source.loader.exec_module(example)
 
 
-def write_references(pool, work):
-    """The questions that the teacher has answered, with the right answers in its wording."""
-    with contextlib.closing(sqlite3.connect(work / "longer/run.sqlite")) as database:
-        asked = {record for (record,) in database.execute("SELECT record FROM instructions")}
-    records = [
-        example.instruction(record) | {"answer": f"Answer: {record['answer']}"}
-        for record in pool
-        if record["id"] in asked
-    ]
-    example.write_lines(work / "references.jsonl", records)
-
-
-def config(name, pool, chosen):
-    settings = example.config(name if name in example.ARMS else "plain", chosen)
-    if name == "longer":
-        settings["finetune"] |= LONGER
-    if name == "references":
-        write_references(pool, chosen.work)
-        settings["data"]["instructions"] = "references.jsonl"
-        settings["method"]["answers"] = "references"
-    return settings
-
-
 def main():
     parser = example.options(__doc__)
     parser.add_argument("models", nargs="*")
     chosen = parser.parse_intermixed_args()
-    if unknown := set(chosen.models) - {*example.MODELS, *example.ARMS, "longer", "references"}:
+    if unknown := set(chosen.models) - {*example.MODELS, *example.ARMS}:
         parser.error(f"unknown models: {', '.join(sorted(unknown))}")
     if (chosen.requests, chosen.questions) != (1000, 1000):
         parser.error(f"{RESULTS.name} is for 1,000 requests and 1,000 questions")
-    test, pool = example.split(chosen.data, chosen.questions, chosen.seed)
+    test, _ = example.split(chosen.data, chosen.questions, chosen.seed)
     if chosen.models:
         example.prepare(chosen)
     for name in chosen.models:
         line = {"source": "scienceqa.py", "seed": chosen.seed, "model": name}
         model = chosen.work / name
         if name not in example.MODELS:
-            model = example.distill(name, config(name, pool, chosen), chosen)
+            model = example.distill(name, chosen)
             line["requests"] = example.requests(model.parent)
         line["letters"] = example.letters(model, name, test, chosen)
         with RESULTS.open("a") as file:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Distills SmolVLM-500M into SmolVLM-256M on ScienceQA in three ways, and compares the students.
+"""Distills SmolVLM-500M into SmolVLM-256M on ScienceQA in four ways, and compares the students.
 
 usage: run.py SCIENCEQA [--comd FILE] [--work DIR] [--requests N] [--questions N] [--seed N]
 
@@ -37,7 +37,11 @@ ARMS = {
         "candidates_per_answer": 3,
     },
     "paper": {"iterations": 2, "preset": "paper", "check_judge": False, "scores": "preference"},
+    "longer": {"iterations": 1, "temperature": 0},
 }
+FINETUNE = {"learning_rate": 3e-4, "lora": {"r": 16, "lora_alpha": 32}}
+# `longer` is `plain` with three epochs instead of one, at the learning rates of a task's student.
+LONGER = {"num_train_epochs": 3, "learning_rate": 1e-3, "projector_learning_rate": 1e-4}
 # The codes of Sources/Coordinator/Store/Codes.swift.
 PURPOSES = {"answers": 0, "judgments": 2, "new instructions": 3}
 NORMAL = statistics.NormalDist().inv_cdf(0.975)
@@ -94,7 +98,7 @@ def config(arm, chosen):
         "data": {"instructions": "pool.jsonl", "images": str(chosen.data), "validation_size": 0},
         "method": ARMS[arm] | {"max_teacher_requests": chosen.requests, "seed": chosen.seed},
         "max_new_tokens": {"answer": 32, "instruction": 96},
-        "finetune": {"learning_rate": 3e-4, "lora": {"r": 16, "lora_alpha": 32}},
+        "finetune": FINETUNE | (LONGER if arm == "longer" else {}),
     }
 
 
@@ -179,10 +183,10 @@ def prepare(chosen):
     return test, pool
 
 
-def distill(arm, settings, chosen):
+def distill(arm, chosen):
     """Runs one arm, and returns the folder of its student."""
     work = chosen.work
-    (work / f"{arm}.yaml").write_text(json.dumps(settings, indent=2))
+    (work / f"{arm}.yaml").write_text(json.dumps(config(arm, chosen), indent=2))
     command = [chosen.comd, "run", "--config", work / f"{arm}.yaml", "--dir", work / arm]
     if arm != "plain" and (work / "plain").exists():  # a reused answer counts toward the limit too
         command += ["--results-from", work / "plain"]
@@ -194,9 +198,7 @@ def main():
     chosen = options(__doc__).parse_args()
     test, _ = prepare(chosen)
     models = {name: letters(chosen.work / name, name, test, chosen) for name in MODELS}
-    arms = {
-        arm: letters(distill(arm, config(arm, chosen), chosen), arm, test, chosen) for arm in ARMS
-    }
+    arms = {arm: letters(distill(arm, chosen), arm, test, chosen) for arm in ARMS}
     print(table(models | arms, test, "untrained"), table(arms, test, "plain"), sep="\n")
     for arm in ARMS:
         counts = requests(chosen.work / arm)
