@@ -80,7 +80,7 @@ def main():
             }
         )
         texts = captions(run.report())
-    for document in [launcher.TOP / "README.md", *DOCS.glob("*.md")]:
+    for document in DOCS.glob("*.md"):
         insert(document, texts)
 
 

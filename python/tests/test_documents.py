@@ -30,7 +30,7 @@ class DocumentTests(unittest.TestCase):
         self.assertEqual(printed.splitlines()[0], "good-enough")
         self.assertEqual(self.answers("tutorial/python.jsonl"), answers)
 
-    def test_the_readme_trains_with_an_endpoint_with_a_local_teacher_and_from_python(self):
+    def test_the_readme_trains_labels_and_predicts_from_the_shell_and_from_python(self):
         launcher.call("comd", "shapes", "tutorial", "--out", self.folder)
         for image in sorted((self.folder / "photos").iterdir())[200:]:
             image.unlink()
@@ -47,7 +47,7 @@ class DocumentTests(unittest.TestCase):
             shell, python = shell.replace(real, built_in), python.replace(real, built_in)
         self.processes.shell(shell)
         launcher.call(sys.executable, "-c", python, cwd=self.folder)
-        self.answers("answers.jsonl")
+        self.assertEqual(len((self.folder / "labels.jsonl").read_text().splitlines()), 200)
         self.assertEqual(self.answers("from-python.jsonl"), self.answers("materials.jsonl"))
 
     def test_the_references_are_those_of_this_program(self):
