@@ -171,9 +171,9 @@ def machines(lines):
     return firsts
 
 
-def summary_rows(lines):
+def summary_rows(lines, names):
     """For each row, the range over all machines of comd's ratio to the fastest peer there."""
-    for name in SUMMARY:
+    for name in names:
         measured, found = [line for line in lines if line["row"] == name and line["values"]], []
         for first in machines(measured):
             here = [line for line in measured if same_machine(line, first)]
@@ -197,7 +197,9 @@ def write(source, target, titles):
     lines = sorted(records, key=lambda line: line["measured"], reverse=True)
     head = ["workload", "fastest peer", "ratio", "machines", "latest", "row"]
     parts = "\n".join(part(first, records) for first in machines(lines))
-    target.write_text(PAGE.format(summary=table(head, summary_rows(lines)), parts=parts))
+    rest = [name for name in titles if name not in SUMMARY]
+    summary, others = (table(head, summary_rows(lines, names)) for names in (SUMMARY, rest))
+    target.write_text(PAGE.format(summary=summary, others=others, parts=parts))
 
 
 def part(first, lines):
@@ -221,7 +223,7 @@ def part(first, lines):
     ]
     matrix = any(name.startswith("amx") for name in newest["abilities"])
     return PART.format(
-        name=f"{newest['processor']} {'with' if matrix else 'without'} AMX",
+        name=f"{newest['processor']} ({newest['family']}) {'with' if matrix else 'without'} AMX",
         facts="\n".join(f"- {fact}" for fact in facts),
         ratios=table(
             ["workload", "threads", "comd", "peer", "ratio", "target", ""],
@@ -245,6 +247,10 @@ PAGE = """# Benchmarks: comd and its peers
 A ratio above 1 means that comd is faster. Each range is over all machines on which the row was
 measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
 machine says little about yours. `make bench ROWS=NAME` repeats a row.
+
+## The other rows
+
+{others}
 
 ## Method
 
