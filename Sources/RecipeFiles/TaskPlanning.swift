@@ -157,8 +157,10 @@ extension Preparation {
       0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted)
     let isRefitted = io.selectsInProbing && task.agreement != nil
     if task.agreement != nil {
+      let inherited = try previous?.split.validation.count { try !isAnswered($0.digest) }
       requests = LabelingPlan.firstSample(
-        images: listing.imageCount, limit: requests, isRefitted: isRefitted)
+        images: listing.imageCount, limit: requests,
+        validation: settings.data.validationSize ?? inherited, isRefitted: isRefitted)
     }
     var sampler = TaskSampler(
       names: Array(names), requestsMax: requests, seed: settings.method.seed
@@ -185,6 +187,7 @@ extension Preparation {
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
     split.requests += forPrior
+    if forPrior > 0 { log.notice("\(forPrior) requests measure the teacher's bias among choices") }
     if !needsAllNames {
       (split.images, split.unused) = (
         listing.imageCount, split.unused + listing.imageCount - listed.count
@@ -299,7 +302,7 @@ extension Preparation {
       \(training) images for training\(steps > 0 ? " (\(bound)\(steps) steps)" : ""), \
       \(validation) for validation\
       \(split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"); \
-      the teacher gets \(split.requests) requests
+      the teacher gets \(split.requests) requests\(task.agreement == nil ? "" : " at first")
       """)
     if let distillation = settings.encoderDistillation {
       let images = min(training + split.unused, distillation.maxImages)

@@ -80,6 +80,7 @@ struct CommandTests {
       ["replay"], ["replay", "r", "--seeds", "1"],
       ["replay", "--to", "3:40"],
       ["replay", "r", "--to", "noon"],
+      ["report", "a", "--dir", "b"],
       ["report", "--no-such"], ["worker", "--access", "a", "--memory", "8 gigs"],
     ] {
       #expect(await execute(wrong) == .usage, "\(wrong)")

@@ -67,6 +67,7 @@ struct LabelTests {
       summary.sources["student"] ?? 0 > 300 && lines.allSatisfy { $0["confidence"] is Double })
     #expect(try trial.report("a.run").iterations.count > 1)
     try await trial.comd("replay", trial.folder.path("a.run"))
+    #expect(try await trial.comd("report", trial.folder.path("a.run")).output.contains("a.run"))
 
     for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
       try await trial.label(
@@ -75,6 +76,17 @@ struct LabelTests {
     }
     try await trial.label("b.jsonl", "--agreement", "0.9")
     #expect(try trial.text("b.jsonl") == trial.text("a.jsonl"))
+  }
+
+  @Test("trains on as many images beside a large validation set, and reuses a first sample")
+  func firstSample() async throws {
+    let trial = try await TaskTrial(images: 600)
+    let first = try await trial.label("a.jsonl", "--validation-size", "200")
+    #expect(first.log.contains("150 images for training, 200 for validation"))
+    let next = try await trial.label("b.jsonl", "--results-from", trial.folder.path("a.run"))
+    let requests = next.log.firstMatch(of: /gets (\d+) requests at first/).flatMap { Int($0.1) }
+    #expect(requests ?? .max <= 50)
+    #expect(try trial.summary("b.run").certificates.map(\.isMet) == [true])
   }
 
   @Test("certifies new images on their own, forgets removed ones, and leaves an edited file alone")

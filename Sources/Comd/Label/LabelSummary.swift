@@ -80,7 +80,8 @@ extension Certificate {
     var text =
       "At \(Int(100 * (1 - Self.risk))) % confidence, the teacher agrees on at least "
       + "\(least(agreement)) of \(images)"
-      + recalls.joined() + " (random sample: \(grouped(drawn)))."
+      + recalls.joined()
+      + (drawn == 0 ? ", by its own answers alone." : " (random sample: \(grouped(drawn))).")
     if unanswered > 0 {
       text += " It gave no valid answer about \(unanswered), which count against that."
     }

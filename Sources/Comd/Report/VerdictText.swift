@@ -105,8 +105,8 @@ extension Verdict {
     }
     if let share = fallbackShare, share > 0 {
       all.append(
-        "For \(percent(Self.fallbackAgreement)) agreement, --fallback sends \(percent(share)) of "
-          + "the images to the teacher."
+        "To certify \(percent(Self.fallbackAgreement)) agreement, --fallback sends "
+          + "\(percent(share)) of the images to the teacher."
       )
       if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
         all.append("It may lower the accuracy, because the teacher is the less accurate model.")
@@ -240,8 +240,8 @@ extension Verdict {
     }
     let payback =
       breakEvenImages.map {
-        "The run has paid for itself after the student has answered \(grouped($0)) images, in "
-          + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
+        "After \(grouped($0)) images, the student has saved "
+          + (teacher.isEndpoint ? "as many requests" : "as much compute") + " as the run took."
       }
     // A slow student is not worth improving, so its speed matters whatever the outcome.
     let isUsable = outcome == .goodEnough || outcome == .needsFallback

@@ -206,6 +206,8 @@ private struct Preview: Sendable {
       findings.studentSeconds.map {
         "Training the student takes roughly \(clock($0)) on this machine."
       },
+      settings.classifier?.isAutomatic == true
+        ? "The first run on a machine also downloads up to 2 GB of vision encoders." : nil,
     ].compactMap(\.self)
   }
 

@@ -67,7 +67,9 @@ struct RunFolderOption: ParsableArguments {
     completion: .directory)
   var folder = "."
 
-  func validate() throws {
+  func validate() throws { try Self.validate(folder) }
+
+  static func validate(_ folder: String) throws {
     do { try RunStore.requireCurrentFormat(of: folder) } catch {
       throw ValidationError("\(error).")
     }

@@ -80,6 +80,8 @@ extension StatusReport {
   fileprivate var progressLines: [String] {
     if let preparing { return [ProgressUpdate(preparing).text] }
     let (shown, count) = (progress, workers.count { $0.isEndpoint != true })
+    // Whether another encoder is tried depends on the result of this one.
+    let left = phase.hasPrefix("probing") ? "left for these features" : "left"
     let parts: [String?] = [
       shown.total > 0
         ? progressBar(shown.title, unit: shown.unit, done: shown.done, total: shown.total)
@@ -87,7 +89,7 @@ extension StatusReport {
       shown.unit == "steps"
         ? training?.loss.map { "loss \(rounded($0, 3))" }
         : jobsPerSecond.map { "\(short($0)) jobs/s" },
-      shown.secondsLeft.flatMap { $0 >= 1 ? "\(clock($0)) left" : nil },
+      shown.secondsLeft.flatMap { $0 >= 1 ? "\(clock($0)) \(left)" : nil },
       runEtaSeconds.flatMap { $0 >= 1 ? "(\(clock($0)) in the run)" : nil },
       count == 1 ? nil : "\(count) workers",
     ]

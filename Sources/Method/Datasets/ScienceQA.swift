@@ -42,6 +42,10 @@ private func scienceQASet(_ items: [EvaluationItem], in root: String) -> Evaluat
   if Set(items.map(\.images.isEmpty)).count > 1 {
     set.notes = ["VLMEvalKit's ScienceQA has only the questions with an image: the column IMG"]
   }
+  let graded = items.count { $0.categories.contains { $0.hasPrefix("G") } }
+  if graded > 0, graded < items.count {
+    set.notes.append("subject and grade are known for only \(graded) of \(items.count) questions")
+  }
   return set
 }
 

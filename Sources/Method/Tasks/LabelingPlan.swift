@@ -6,9 +6,14 @@ public enum LabelingPlan {
 
   /// The requests for the validation set and the first training images, all of them random.
   ///
-  /// - Parameter isRefitted: whether later iterations add training images.
-  public static func firstSample(images: Int, limit: Int, isRefitted: Bool) -> Int {
-    min(2 * limit / 3, isRefitted ? 200 : min(1_000, max(200, images / 4)))
+  /// - Parameters:
+  ///   - validation: the requests for a given validation set, which may exceed the usual quarter.
+  ///   - isRefitted: whether later iterations add training images.
+  public static func firstSample(
+    images: Int, limit: Int, validation: Int? = nil, isRefitted: Bool
+  ) -> Int {
+    let usual = isRefitted ? 200 : min(1_000, max(200, images / 4))
+    return min(2 * limit / 3, max(usual, min(validation ?? 0, images) + 3 * usual / 4))
   }
 
   /// The requests that are kept back from a limit for the certificate's random sample.

@@ -31,6 +31,7 @@ public struct TaskSampler {
   /// With several iterations, images that the limit does not cover become candidates.
   public var method = Method(iterations: 1)
   /// If set, all requests are for the first iteration, and this many other images are candidates.
+  /// Reused answers about training images then count toward `requestsMax`.
   public var candidateCount: Int?
   /// The images that encoder distillation wants, with or without an answer.
   public var distilledCount = 0
@@ -193,7 +194,7 @@ public struct TaskSampler {
         grouping == .auto || guarded.count { one.1.resembles($0.1) } <= max(4, guarded.count / 10)
       }
     let compared = grouping == .auto ? Set(sample) : []
-    let left = requestsMax - split.requests
+    var left = requestsMax - split.requests
     var shares = RequestShares(left, given: .max, method: method)
     if let candidateCount { (shares.first, shares.candidates) = (max(0, left), candidateCount) }
     let answerable = shares.first + shares.candidates
@@ -236,6 +237,10 @@ public struct TaskSampler {
       split.training.removeAll(where: Set(rest).contains)
       (split.unanswered, split.unused) = (rest, rest.count)
       paid.removeLast(rest.count)
+    }
+    if candidateCount != nil {
+      left -= try split.training.count { try isAnswered($0.digest) }
+      shares.first = max(0, left)
     }
     split.requests += min(paid.count, max(0, left))
     guard paid.count > max(0, left) else { return }

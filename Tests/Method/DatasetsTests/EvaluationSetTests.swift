@@ -61,6 +61,7 @@ struct EvaluationSetTests {
     #expect(items[0].question == "Context: It is big.\nWhich?\nA. a\nB. b" + ending)
     #expect(items.map(\.source?.hint) == ["It is big.", "", ""])
     #expect(items.allSatisfy { $0.source?.question == "Which?" })
+    #expect(try readScienceQA(at: folder.path).notes.last?.contains("only 2 of 3") == true)
     #expect(items[1].expected == .choice(letter: "A", choices: ["a", "b,\nc", "d"]))
     let bad = try folder.write(
       "b.jsonl", "{\"id\": \"1\", \"question\": \"Which?\\nA. a\\nB. b\", \"answer\": \"C\"}")

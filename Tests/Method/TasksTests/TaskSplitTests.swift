@@ -202,6 +202,18 @@ struct TaskSplitTests {
     #expect(split.training.count == 75 + 50 && split.requests == 50)
   }
 
+  @Test(
+    "for labeling counts an earlier run's training images toward its first sample",
+    arguments: [(100, 125), (400, 0)])
+  func reusedForLabeling(answered: Int, requests: Int) throws {
+    var first = sampler(names(0..<answered))
+    var next = sampler(names(0..<600), requests: 200)
+    (next.previous, next.candidateCount) = (try first.split { _ in false }, 1_000)
+    let split = try next.split { $0.words.0 < answered }
+    #expect(split.requests == requests && split.training.count == 3 * answered / 4 + requests)
+    #expect(split.candidates?.count == 600 - answered - requests)
+  }
+
   @Test("of the next run recognizes images that were moved or renamed", arguments: ["a/", "b"])
   func renamed(prefix: String) throws {
     var first = sampler(names(0..<100))

@@ -10,23 +10,28 @@ struct Report: ParsableCommand {
     abstract: "Show a run's results: metrics, curves and examples.",
     discussion: """
       Example:
-        comd report --dir runs/demo --html report.html
+        comd report runs/demo --html report.html
       """)
 
+  @Argument(help: ArgumentHelp("The same as --dir.", valueName: "run"), completion: .directory)
+  var path: String?
   @OptionGroup var place: RunFolderOption
   @Option(help: "Write the report to a self-contained HTML file.")
   var html: String?
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
+    if path != nil, place.folder != "." { throw ValidationError("Name the run only once.") }
+    if let path { try RunFolderOption.validate(path) }
     guard let html, !isReportPage(html) else { return }
     try validating { try requireNew("--html", file: html) }
   }
 
   func run() throws {
-    let report = try RunReport(runFolder: place.folder)
+    let folder = path ?? place.folder
+    let report = try RunReport(runFolder: folder)
     if let html {
-      try writeReportPage(report, runFolder: place.folder, toFile: html)
+      try writeReportPage(report, runFolder: folder, toFile: html)
       log("written: \(html)")
     }
     if facts.json {

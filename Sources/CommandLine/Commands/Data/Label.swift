@@ -20,9 +20,10 @@ struct Label: AsyncParsableCommand {
       summary says which agreement is certified. See docs/labeling.md.
 
       Example:
-        comd label --teacher http://gpu-box:8000/v1 --images photos --out answers.jsonl \\
-          --prompt "Which material is this?" --choices glass,paper,metal --agreement 0.95
-        comd label … --out answers.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
+        comd label --teacher http://gpu-box:8000/v1 --images photos \\
+          --prompt "Which material is this?" --choices glass,paper,metal \\
+          --out answers.jsonl --agreement 0.95
+        comd label … --out a.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
       """)
 
   @OptionGroup(title: "The task, as for `comd run`") var task: SettingsFromOptions

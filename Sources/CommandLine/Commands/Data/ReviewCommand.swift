@@ -49,6 +49,7 @@ struct ReviewCommand: AsyncParsableCommand {
       }
     }
     let (teacher, limit) = (teacher.map { endpoint.teacher($0, "--teacher") }, maxTeacherRequests)
+    log("Open this address in a browser. Decisions are saved at once; Ctrl-C ends the review.")
     do {
       try await untilStopped {
         try await race(
