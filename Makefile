@@ -105,9 +105,11 @@ hostile: build ## attack small runs with a malicious worker and unauthenticated 
 	@scripts/hostile.py --comd $(COMD) --peer .build/release/hostile-peer
 
 chaos: build ## inject faults into real runs, in network namespaces (needs root; MINUTES=10)
+	@scripts/packages.sh iproute2
 	@scripts/chaos.py --comd $(COMD) --minutes $${MINUTES:-10}
 
 operations: build ## test operational scenarios, in network namespaces (needs root)
+	@scripts/packages.sh iproute2 nftables
 	@scripts/operations.py --comd $(COMD)
 
 slurm: build ## test deploy/slurm with a real Slurm, in namespaces (needs root)

@@ -246,7 +246,8 @@ PAGE = """# Benchmarks: comd and its peers
 
 A ratio above 1 means that comd is faster. Each range is over all machines on which the row was
 measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
-machine says little about yours. `make bench ROWS=NAME` repeats a row.
+machine says little about yours. `make bench ROWS=NAME` repeats a row. Earlier all-reduce results
+are left out, because they date from [a transport that was removed](../docs/log/training.md).
 
 ## The other rows
 

@@ -73,8 +73,8 @@ Suggests: libopenblas0, libheif1, python3
 Section: science
 Priority: optional
 Description: distill a large vision-language model into a small one
- In each iteration, the student model is fine-tuned on the teacher's answers.
- The teacher then judges the answers of both and generates new instructions.
+ From images and a prompt, comd trains a student for a task, or labels a folder.
+ It also runs competitive distillation, with a judge and an augmentor.
  A run uses one machine or many, and continues when one of them fails.
 END
 dpkg-deb --build --root-owner-group "$root" "$folder"

@@ -7,7 +7,7 @@ import Settings
 public import Store
 
 /// The version shown by `comd --version` and recorded in reports and manifests.
-public let comdVersion = "2.0.0-dev"
+public let comdVersion = "2.0.0"
 
 /// The content of `manifest.json`: a run's provenance.
 package struct RunManifest: Codable, Sendable {

@@ -61,8 +61,9 @@ extension Verdict {
         better.map { "The \($0.rawValue) is the more accurate model" }
         ?? "That does not show which model is more accurate"
       let figures = " (student minus teacher: %+.1f points, from %+.1f to %+.1f)."
+      let noun = decisions == 1 ? "disagreement" : "disagreements"
       return [
-        "A person has decided \(decisions) disagreements among \(images) random images: only the "
+        "A person has decided \(decisions) \(noun) among \(images) random images: only the "
           + "student was right on \(wins), and only the teacher on \(losses).",
         finding + String(format: figures, points, low, high),
       ] + (missed.isEmpty ? [] : [Verdict.misses(missed)])
