@@ -18,6 +18,10 @@ race:_swiftEmptyArrayStorage
 race:7NIOCore15EventLoopFutureC3get
 END
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
-swift test "${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread \
-  --filter '^(Kernels|Transformer|Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \
-  --filter '^(BlobStore|Formats|PromptEncoding|HTTP|Endpoints|Inference|ChatServer|Dashboard)Tests'
+thread=("${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread)
+swift test "${thread[@]}" --filter '^(Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \
+  --filter '^(BlobStore|PromptEncoding|HTTP|Inference|ChatServer|Dashboard)Tests'
+# Apart from the others: these count requests, and one that waits 5 s for a CPU is sent twice.
+swift test "${thread[@]}" --skip-build --filter '^EndpointsTests'
+# These occupy all threads for minutes, so that tests beside them would time out.
+swift test "${thread[@]}" --skip-build --filter '^(Kernels|Transformer|Formats)Tests'

@@ -103,7 +103,8 @@ public actor LedgerBackend: Backend {
   }
 
   private func write() throws {
-    let entries = unwritten.withLock { $0 }
+    // A copy, because ThreadSanitizer cannot track the release of shared storage.
+    let entries = unwritten.withLock { $0.map { $0 } }
     if entries.isEmpty { return }
     try ledger.record(entries, as: role, within: limit)
     // Only now: after a failure, the other requests of this group have to fail too.
