@@ -428,7 +428,8 @@ class Faults:
         filler = self.cluster.dir / "filler"
 
         def act():
-            with open(filler, "wb") as file:
+            # Unbuffered, or closing the file would try to write the rest and fail again.
+            with open(filler, "wb", buffering=0) as file:
                 try:
                     while True:
                         file.write(bytes(1 << 20))
