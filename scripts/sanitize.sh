@@ -4,10 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export ASAN_OPTIONS=detect_leaks=0
-common=(-c release -Xswiftc -enable-testing --disable-xctest
+# With --test-product, only what the targets in TEST_TARGETS depend on is compiled.
+common=(-c release -Xswiftc -enable-testing --disable-xctest --test-product comdPackageTests
   -Xswiftc -gline-tables-only -Xcc -gline-tables-only)
-swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
-  --filter '^(Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal)Tests'
+export TEST_TARGETS='Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal'
+swift test "${common[@]}" --sanitize=address --scratch-path .build-address
 # THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift.
 mkdir -p .build-thread
 cat >.build-thread/suppressions <<'END'
@@ -19,9 +20,13 @@ race:7NIOCore15EventLoopFutureC3get
 END
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 thread=("${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread)
-swift test "${thread[@]}" --filter '^(Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \
-  --filter '^(BlobStore|PromptEncoding|HTTP|Inference|ChatServer|Dashboard)Tests'
-# Apart from the others: these count requests, and one that waits 5 s for a CPU is sent twice.
-swift test "${thread[@]}" --skip-build --filter '^EndpointsTests'
+quick='Transport|Store|CoordinatorRuntime|WorkerRuntime|BlobStore|PromptEncoding|HTTP|Inference'
+quick+='|ChatServer|Dashboard'
+# These count requests, and one that waits 5 s for a CPU is sent twice.
+counting=Endpoints
 # These occupy all threads for minutes, so that tests beside them would time out.
-swift test "${thread[@]}" --skip-build --filter '^(Kernels|Transformer|Formats)Tests'
+busy='Kernels|Transformer|Formats'
+TEST_TARGETS="$quick|$counting|$busy"
+for group in "$quick" "$counting" "$busy"; do
+  swift test "${thread[@]}" --filter "^($group)Tests"
+done
