@@ -2,15 +2,16 @@
 """The default VLM student on tasks that need reading, beside what one would use instead.
 
 usage: reading.py DATA [--comd FILE] [--work DIR] [--teacher MODEL] [--arm NAME=OPTIONS]
-                  [--images COUNT] STEP...
+                  [--images COUNT] [--precision NAME] STEP...
 
 DATA has a folder for each task, as for classifier.py. Unless --teacher names a model, the teacher
-answers with the labels. --arm adds options of `comd run`. --images tests only the first images.
+answers with the labels. --arm adds options of `comd run`. --images tests only the first images,
+and --precision is that of `comd predict`.
 
 A STEP is TASK:WHAT, and WHAT is:
   run            `comd run --prompt`, with its time, memory and disk space
   test           the student's accuracy and speed on the test images
-  transformers   how many of those answers transformers gives too, in f32
+  transformers   how many of those answers transformers gives too, in f32; needs llguidance
   ocr            RapidOCR, and regular expressions for the fields of a receipt
 Each result is appended to reading.jsonl. Rerun an interrupted `run` in another --work to time it.
 """
@@ -76,6 +77,32 @@ def folder_bytes(folder):
     return 1024 * int(printed.stdout.split()[0]) if printed.stdout else 0
 
 
+class SchemaMask:
+    """A logits processor that allows only documents of `schema`, with comd's whitespace."""
+
+    def __init__(self, schema, vocabulary):
+        import llguidance
+
+        layout = {"whitespace_flexible": False, "item_separator": ", ", "key_separator": ": "}
+        document = json.dumps(schema | {"x-guidance": layout})
+        # Without no_forcing, the keys would have the tokenizer's tokens instead of the model's.
+        grammar = f'%llguidance {{"no_forcing": true}}\nstart: " "? %json {document}'
+        self.matcher = llguidance.LLMatcher(vocabulary, grammar)
+        self.has_started = self.has_intervened = False
+
+    def __call__(self, tokens, logits):
+        import torch
+
+        if self.has_started:
+            self.matcher.consume_token(tokens[0, -1].item())
+        self.has_started = True
+        allowed = torch.frombuffer(bytearray(self.matcher.compute_logit_bias()), dtype=torch.uint8)
+        if self.matcher.is_error():
+            raise ValueError(self.matcher.get_error())
+        self.has_intervened |= not allowed[logits.argmax()].item()
+        return logits.masked_fill(allowed == 0, -torch.inf)
+
+
 class Task(classifier.Task):
     def __init__(self, name, chosen):
         super().__init__(name, chosen)
@@ -83,7 +110,7 @@ class Task(classifier.Task):
         self.folder, self.tested = self.work / self.arm, self.test[: chosen.images]
         self.paths = [self.data / row["image"] for row in self.tested]
         self.labels = [row["answer"] for row in self.tested]
-        self.predictions = self.work / f"{self.arm}.jsonl"
+        self.predictions = self.work / f"{self.arm}-{chosen.precision}.jsonl"
 
     def measure_run(self):
         disk = []
@@ -122,12 +149,17 @@ class Task(classifier.Task):
             for path in self.paths:
                 (images / path.name).symlink_to(path.resolve())
         is_fresh, start = not self.predictions.exists(), time.monotonic()
-        self.comd("predict", self.folder / "student", images, "--out", self.predictions)
+        options = ["--precision", self.chosen.precision, "--out", self.predictions]
+        self.comd("predict", self.folder / "student", images, *options)
         speed = round(len(self.paths) / (time.monotonic() - start), 3) if is_fresh else None
         return {"scores": scores(self.answers(), self.labels), "images_per_second": speed}
 
     def measure_transformers(self):
-        """Executes the Python code of the student's model card. Decoding is not constrained."""
+        """Executes the Python code of the student's model card.
+
+        `constrained` counts the answers in which the schema ruled out the most likely token.
+        """
+        import llguidance.hf
         import torch
         import transformers
         from PIL import Image
@@ -139,6 +171,8 @@ class Task(classifier.Task):
         model = transformers.AutoModelForImageTextToText.from_pretrained(
             student, dtype=torch.float32
         )
+        schema, size = self.definition.get("schema"), model.config.text_config.vocab_size
+        vocabulary = llguidance.hf.from_tokenizer(processor.tokenizer, n_vocab=size)
         saved = self.work / f"{self.arm}-transformers.jsonl"
         saved.touch()
         for path in self.paths[len(read_lines(saved)) :]:
@@ -153,13 +187,19 @@ class Task(classifier.Task):
                 return_dict=True,
                 return_tensors="pt",
             )
-            ids = model.generate(**inputs, max_new_tokens=256, do_sample=False)
+            masks = [SchemaMask(schema, vocabulary)] if schema else []
+            ids = model.generate(
+                **inputs, max_new_tokens=256, do_sample=False, logits_processor=masks
+            )
             text = processor.decode(ids[0, inputs["input_ids"].shape[1] :], True).strip()
+            line = {"answer": text, "constrained": any(mask.has_intervened for mask in masks)}
             with saved.open("a") as file:
-                print(json.dumps({"image": path.name, "answer": text}), file=file)
-        theirs = [self.parse(line["answer"]) for line in read_lines(saved)[: len(self.paths)]]
+                print(json.dumps({"image": path.name} | line), file=file)
+        lines = read_lines(saved)[: len(self.paths)]
+        theirs = [self.parse(line["answer"]) for line in lines]
         equal = sum(a == b for a, b in zip(self.answers(), theirs, strict=True))
-        return {"equal": equal, "scores": scores(theirs, self.labels)}
+        constrained = sum(line["constrained"] for line in lines)
+        return {"equal": equal, "constrained": constrained, "scores": scores(theirs, self.labels)}
 
     def parse(self, text):
         try:
@@ -184,6 +224,7 @@ def main():
     parser.add_argument("--teacher")
     parser.add_argument("--arm", default="default=")
     parser.add_argument("--images", type=int)
+    parser.add_argument("--precision", default="auto")
     parser.add_argument("steps", nargs="+")
     chosen = parser.parse_intermixed_args()
     for step in chosen.steps:
@@ -196,6 +237,8 @@ def main():
             result |= {"arm": task.arm, "teacher": pathlib.Path(chosen.teacher or "labels").name}
         if what != "run":
             result["images"] = len(task.paths)
+        if what in ("test", "transformers"):
+            result["precision"] = chosen.precision
         result |= getattr(task, f"measure_{what}")()
         line = json.dumps(result | {"processor": machine.description()["processor"]})
         print(line, flush=True)
