@@ -17,8 +17,8 @@ coordinator:
 # chat_template: own (the model's own template), or a built-in one:
 #   vicuna_v1, vicuna_v1_stop, chatml, llama_2, plain. A model without a template falls back to
 #   chatml if it has those special tokens, otherwise to vicuna_v1 (student: vicuna_v1_stop).
-# precision: auto (the fastest that costs no accuracy on the coordinator's CPU; a run keeps its
-#   first choice), f32, bf16, or, except for the student, w8a8 or int8: docs/generation.md.
+# precision: auto (the fastest of about equal accuracy on the coordinator's CPU; a run keeps
+#   its first choice), f32, bf16, or, except for the student, w8a8 or int8: docs/generation.md.
 #
 # The teacher also acts as the judge and as the augmentor (which generates new instructions),
 # unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):

@@ -246,8 +246,10 @@ PAGE = """# Benchmarks: comd and its peers
 
 A ratio above 1 means that comd is faster. Each range is over all machines on which the row was
 measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
-machine says little about yours. `make bench ROWS=NAME` repeats a row. Earlier all-reduce results
-are left out, because they date from [a transport that was removed](../docs/log/training.md).
+machine says little about yours. A CPU with and without AMX counts as two machines. Rows from before
+2026-12-31 have not been repeated for 2.0.0; `make bench ROWS=NAME` repeats a row. In a name, `-t1`
+means one thread. Earlier all-reduce results are left out, because they date from
+[a transport that was removed](../docs/log/training.md).
 
 ## The other rows
 
@@ -264,6 +266,7 @@ Both sides do the same work:
 
 - Training is a forward and backward pass without an optimizer step. PyTorch's bf16 is either bf16
   weights or autocast; both are emulated on CPUs without bf16.
+- The target of `encoder-train` is 1.5 on CPUs with bf16, otherwise 1.2.
 - Prefill computes logits only for the last token.
 - Decode excludes the prefill time, which both sides measure by generating a single token.
 - The vision tower stops at the layer that LLaVA uses.

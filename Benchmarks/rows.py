@@ -106,7 +106,7 @@ def decode(model, threads, requests, aims):
     options = ["--requests", requests, "--prompt", prompt, "--generate", generate]
     return Row(
         f"decode-{requests}-{model.name}-t{threads}",
-        f"decode, {requests} concurrent requests, {generate} tokens each, {model.title}",
+        f"decode, batch size {requests}, {generate} tokens each, {model.title}",
         threads,
         generating_sides("decode", model, [str(option) for option in options], aims),
         key="generating",
@@ -225,9 +225,7 @@ def vlm_rows(model, image, threads):
             1.7,
         ),
         row("prefill", "prefill of a photograph and 128 tokens", [*shown, "--length", "128"], 3),
-        row(
-            "decode", "decode, 32 concurrent requests, 16 tokens each", answers, 4, key="generating"
-        ),
+        row("decode", "decode, batch size 32, 16 tokens each", answers, 4, key="generating"),
     ]
 
 

@@ -16,7 +16,7 @@ public struct InferenceOptions: Hashable, Sendable {
   /// Whether each thread is pinned to its own CPU core.
   public var pinsThreads = false
   /// Nil: for a student, the one in which it was validated; for any other model, the fastest that
-  /// costs no accuracy.
+  /// is about as accurate as f32.
   public var precision: Precision?
 
   public init(threads: Int = defaultThreads(), precision: Precision? = nil) {

@@ -14,7 +14,7 @@ package struct ComputeOptions: ParsableArguments {
   @Option(
     name: .customLong("precision"),
     help: ArgumentHelp(
-      "The precision of matrix multiplication; auto is the fastest that costs no accuracy.",
+      "The precision of matrix multiplication; auto is the fastest of about equal accuracy.",
       valueName: "precision"))
   var requested = RequestedPrecision()
 
