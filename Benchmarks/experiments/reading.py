@@ -168,6 +168,9 @@ class Task(classifier.Task):
         for code in re.findall(r"```python\n(.*?)```", (student / "README.md").read_text(), re.S):
             exec(code, card)
         processor = transformers.AutoProcessor.from_pretrained(student)
+        processor.image_processor = transformers.AutoImageProcessor.from_pretrained(
+            student, backend="pil"
+        )
         model = transformers.AutoModelForImageTextToText.from_pretrained(
             student, dtype=torch.float32
         )

@@ -90,8 +90,18 @@ extension TaskResults {
 
           comd predict THIS_FOLDER photos --out answers.jsonl
           comd serve THIS_FOLDER
-      \(encoder.map { classifierUse(side: $0.2) } ?? preparationUse)
+      \(encoder.map { classifierUse(side: $0.2) } ?? transformersUse + preparationUse)
       """
+  }
+
+  private var transformersUse: String {
+    """
+
+    In `transformers`, load the image processor with `backend="pil"`, which resizes as comd does, \
+    and compare with `comd predict --precision f32`. Another backend or precision changes some \
+    uncertain answers.
+
+    """
   }
 
   /// The code for what `transformers`' image processor cannot express.

@@ -35,10 +35,9 @@ class ModelCardTests(TaskTestCase):
             max_teacher_requests=60,
             workers=1,
         ).student
-        card = {}
-        exec(
-            re.search(r"```python\n(.*?)```", Path(student, "README.md").read_text(), re.S)[1], card
-        )
+        text, card = Path(student, "README.md").read_text(), {}
+        self.assertIn('backend="pil"', text)
+        exec(re.search(r"```python\n(.*?)```", text, re.S)[1], card)
         path = Path(shutil.copytree(student, "plain"), "preprocessor_config.json")
         config = json.loads(path.read_text())
         del config["comd_trim"], config["comd_pad"]
