@@ -457,6 +457,6 @@ if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
 }
 
 // `make sanitize` names the test targets that it runs, so that only their modules are compiled.
-if let names = Context.environment["TEST_TARGETS"]?.split(separator: "|") {
+if let names = Context.environment["COMD_TEST_TARGETS"]?.split(separator: "|") {
   package.targets.removeAll { $0.isTest && !names.contains($0.name.dropLast("Tests".count)) }
 }

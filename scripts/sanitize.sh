@@ -4,10 +4,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export ASAN_OPTIONS=detect_leaks=0
-# With --test-product, only what the targets in TEST_TARGETS depend on is compiled.
+# With --test-product, only what the targets in COMD_TEST_TARGETS depend on is compiled.
 common=(-c release -Xswiftc -enable-testing --disable-xctest --test-product comdPackageTests
   -Xswiftc -gline-tables-only -Xcc -gline-tables-only)
-export TEST_TARGETS='Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal'
+export COMD_TEST_TARGETS='Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal'
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address
 # THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift.
 mkdir -p .build-thread
@@ -26,7 +26,7 @@ quick+='|ChatServer|Dashboard'
 counting=Endpoints
 # These occupy all threads for minutes, so that tests beside them would time out.
 busy='Kernels|Transformer|Formats'
-TEST_TARGETS="$quick|$counting|$busy"
+COMD_TEST_TARGETS="$quick|$counting|$busy"
 for group in "$quick" "$counting" "$busy"; do
   swift test "${thread[@]}" --filter "^($group)Tests"
 done
