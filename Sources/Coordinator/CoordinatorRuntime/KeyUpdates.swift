@@ -106,7 +106,7 @@ actor KeyUpdates {
   /// A worker may have connected just before its key was loaded.
   private func reportRefusals() async throws {
     let allowed = ring.allowList(without: try revoked.names())
-    for key in control.counters.refusedKeys.subtracting(reported).sorted()
+    for key in control.refusedKeys.subtracting(reported).sorted()
     where allowed[key] == nil {
       reported.insert(key)
       let name = ring.allowed.first { $0.value == key }?.key

@@ -3,10 +3,7 @@ import Locks
 /// A work queue for each connection of a server. Items of one connection are processed in order,
 /// those of different connections concurrently, so that a slow peer delays no other.
 public final class ConnectionQueues<Item: Sendable>: Sendable {
-  private struct Queue: Sendable {
-    var connection: ConnectionID
-    var items: AsyncStream<Item>
-  }
+  private typealias Queue = (connection: ConnectionID, items: AsyncStream<Item>)
 
   private let itemsMax: Int
   private let open = Mutex<[ConnectionID: AsyncStream<Item>.Continuation]>([:])
@@ -26,7 +23,7 @@ public final class ConnectionQueues<Item: Sendable>: Sendable {
       let (items, queue) = AsyncStream<Item>.makeStream(
         bufferingPolicy: .bufferingOldest(itemsMax))
       open[connection] = queue
-      continuation.yield(Queue(connection: connection, items: items))
+      continuation.yield((connection, items))
       return queue
     }
     if case .enqueued = queue.yield(item) { return true }

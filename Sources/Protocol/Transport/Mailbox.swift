@@ -5,11 +5,10 @@ import Locks
 /// Nothing is dropped: when it is full, the socket is not read until the consumer has taken half.
 public final class Mailbox<Element: Sendable>: Sendable {
   private struct State {
-    var items: [Element] = []
+    var items: [(element: Element, bytes: Int)] = []
     /// The first item not taken yet; taken ones are removed in bulk.
     var first = 0
     var bytes = 0
-    var sizes: [Int] = []
     var closed = false
     var wasFull = false
     var waiter: CheckedContinuation<Void, Never>?
@@ -52,12 +51,12 @@ public final class Mailbox<Element: Sendable>: Sendable {
     let (batch, wake): ([Element]?, Bool) = state.withLock { state in
       let count = Swift.min(max, state.count)
       guard count > 0 else { return (state.closed ? [] : nil, false) }
-      let batch = Array(state.items[state.first..<state.first + count])
-      state.bytes -= state.sizes[state.first..<state.first + count].reduce(0, +)
+      let taken = state.first..<state.first + count
+      let batch = state.items[taken].map(\.element)
+      state.bytes -= state.items[taken].reduce(0) { $0 + $1.bytes }
       state.first += count
       if state.first == state.items.count || state.first > 4096 {
         state.items.removeFirst(state.first)
-        state.sizes.removeFirst(state.first)
         state.first = 0
       }
       let room = state.count <= messagesMax / 2 && state.bytes <= bytesMax / 2
@@ -98,11 +97,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
   func put(_ elements: [(element: Element, bytes: Int)]) {
     guard !elements.isEmpty else { return }
     let waiter = state.withLock { state in
-      for (element, bytes) in elements {
-        state.items.append(element)
-        state.sizes.append(bytes)
-        state.bytes += bytes
-      }
+      state.items += elements
+      state.bytes += elements.reduce(0) { $0 + $1.bytes }
       return state.waiter.take()
     }
     waiter?.resume()
@@ -112,15 +108,4 @@ public final class Mailbox<Element: Sendable>: Sendable {
     state.withLock { $0.closed = true }
     wake()
   }
-}
-
-extension Mailbox: AsyncSequence {
-  public struct Iterator: AsyncIteratorProtocol {
-    let mailbox: Mailbox
-    public mutating func next() async -> Element? { await mailbox.next() }
-    public mutating func next(isolation actor: isolated (any Actor)?) async -> Element? {
-      await mailbox.next()
-    }
-  }
-  public func makeAsyncIterator() -> Iterator { Iterator(mailbox: self) }
 }

@@ -1,5 +1,3 @@
-import Foundation
-import Glibc
 import Locks
 
 /// The address and key of a mesh's member.
@@ -40,9 +38,9 @@ public enum MeshSecurity: Sendable {
 /// as its executor, so that received data is processed while it is in that core's cache.
 public final class Mesh: SerialExecutor {
   public let endpoint: String
-  private let jobs: Mutex<Jobs>
+  private let jobs = Mutex(Jobs())
   private let wakeUp: WakeUp
-  private let ended = Completion()
+  private let thread = LoopThread()
   // Created before the thread starts and then used only on it, which `loop` checks.
   private nonisolated(unsafe) let owned: MeshLoop
 
@@ -56,7 +54,6 @@ public final class Mesh: SerialExecutor {
     endpoint: String, security: MeshSecurity, limits: SocketLimits = .mesh
   ) throws(TransportError) {
     wakeUp = try WakeUp()
-    jobs = Mutex(Jobs())
     let loop = try MeshLoop(endpoint: endpoint, security: security, limits: limits, wakeUp)
     unsafe owned = loop
     self.endpoint = loop.endpoint
@@ -65,8 +62,7 @@ public final class Mesh: SerialExecutor {
   /// Starts the mesh's thread.
   /// - Parameter receive: called on the mesh's thread with each message.
   public func start(_ receive: @escaping @Sendable (MeshMessage) -> Void) {
-    let ended = ended
-    let thread = Thread { [self] in
+    thread.start("mesh") { [self] in
       wakeUp.adoptThread()
       while true {
         let (waiting, isClosed) = jobs.withLock { jobs in
@@ -80,10 +76,7 @@ public final class Mesh: SerialExecutor {
         if !isClosed { unsafe owned.turn(receive) }
       }
       unsafe owned.close()
-      ended.finish()
     }
-    thread.name = "mesh"
-    thread.start()
   }
 
   public func enqueue(_ job: consuming ExecutorJob) {
@@ -103,7 +96,7 @@ public final class Mesh: SerialExecutor {
   public func close() async {
     jobs.withLock { $0.isClosed = true }
     wakeUp.signal()
-    await ended.wait()
+    await thread.wait()
   }
 
   // Only on the mesh's thread: from the actor that it runs, or from `receive`.
@@ -118,22 +111,16 @@ public final class Mesh: SerialExecutor {
 
   /// Queues a message for members; other names are ignored. `payload` is read only when it is sent,
   /// so it must not change until it was sent or dropped.
-  public func send(
-    _ head: [UInt8], _ payload: Payload?, to peers: [String], as kind: Kind = .word
-  ) {
+  public func send(_ head: [UInt8], _ payload: Payload?, to peers: [String], isSum: Bool = false) {
     for peer in peers {
-      loop.links[peer]?.add(MeshLoop.Message(head: head, payload: payload, kind: kind))
+      loop.links[peer]?.add(MeshLoop.Message(head: head, payload: payload, isSum: isSum))
     }
   }
 
-  /// Drops unsent messages of the kinds for which `isVoid` is true.
-  public func dropUnsent(_ isVoid: (Kind) -> Bool = { _ in true }) {
-    for link in loop.links.values { link.drop(isVoid) }
+  /// Drops unsent messages: all, or only those that were sent with `isSum`.
+  public func dropUnsent(sumsOnly: Bool = false) {
+    for link in loop.links.values { link.drop(sumsOnly: sumsOnly) }
   }
-
-  /// The kind of a message, by which `dropUnsent` selects: a request, part of a sum, or training
-  /// state.
-  public enum Kind: Hashable, Sendable { case word, sum, state }
 
   /// Number of received messages that were dropped: from unknown senders, modified, or replayed.
   public var dropped: Int { loop.dropped }

@@ -35,8 +35,8 @@ extension MeshLoop {
       }
     }
 
-    func drop(_ isVoid: (Mesh.Kind) -> Bool) {
-      waiting = waiting.dropFirst(first).filter { !isVoid($0.kind) }
+    func drop(sumsOnly: Bool) {
+      waiting = sumsOnly ? waiting.dropFirst(first).filter { !$0.isSum } : []
       first = 0
     }
 
@@ -44,7 +44,7 @@ extension MeshLoop {
       guard first < waiting.count else { return nil }
       let message = waiting[first]
       first += 1
-      if first == waiting.count { drop { _ in true } }
+      if first == waiting.count { drop(sumsOnly: false) }
       guard sealer == nil else { return sealer?.seal(message.head, message.payload) }
       let name = Frame(Array((name ?? "").utf8))
       return [name, Frame(message.head)] + (message.payload.map { [Frame($0)] } ?? [])

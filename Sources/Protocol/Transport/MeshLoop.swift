@@ -5,10 +5,10 @@ final class MeshLoop {
   struct Message {
     var head: [UInt8]
     var payload: Payload?
-    var kind: Mesh.Kind
+    var isSum: Bool
   }
 
-  let endpoint: String
+  var endpoint: String { router.boundEndpoint }
   var links: [String: Link] = [:]
   private(set) var dropped = 0
   private let wakeUp: WakeUp
@@ -19,17 +19,10 @@ final class MeshLoop {
   private var silent = SilentConnections()
   private let limits: SocketLimits
   private let authenticator: Authenticator?
-  private let list: AllowList?
-  private let secrets: Secrets?
+  private let secrets: MeshSecrets?
   /// Sent before each message when senders are not authenticated.
   private let plainName: String?
   private var opener = Opener()
-
-  /// A class, because the handshake uses the same secrets.
-  private final class Secrets {
-    var value: MeshSecrets
-    init(_ value: MeshSecrets) { self.value = value }
-  }
 
   /// Messages that are read before the jobs of the mesh's actor get their turn.
   private static let turnMessages = 16
@@ -43,15 +36,14 @@ final class MeshLoop {
     context = try Context(threads: 2)
     switch security {
     case .sealed(let keys, let list):
-      let secrets = Secrets(try MeshSecrets(keys))
+      let secrets = try MeshSecrets(keys)
       self.secrets = secrets
-      self.list = list
       authenticator = try Authenticator(context, list) { client in
-        secrets.value.password(from: client, to: keys.publicKey)
+        secrets.password(from: client, to: keys.publicKey)
       }
       plainName = nil
     case .plainForBenchmarks(let name):
-      (secrets, list, authenticator) = (nil, nil, nil)
+      (secrets, authenticator) = (nil, nil)
       plainName = name
     }
     router = try Socket(context, type: ZMQ_ROUTER)
@@ -64,12 +56,8 @@ final class MeshLoop {
       }
       try router.monitorConnections(with: monitor)
       try router.bind(endpoint)
-      self.endpoint = router.boundEndpoint
     } catch {
-      router.close()
-      monitor.close()
-      authenticator?.close()
-      context.terminate()
+      close()
       throw error
     }
   }
@@ -107,13 +95,13 @@ final class MeshLoop {
   }
 
   private func message(_ frames: [Frame]) -> MeshMessage? {
-    guard let secrets, let list else {
+    guard let secrets, let list = authenticator?.list else {
       guard frames.count == 2 || frames.count == 3 else { return nil }
       return MeshMessage(
         peer: String(decoding: frames[0].bytes, as: UTF8.self), head: frames[1].bytes,
         payload: frames.count > 2 ? frames[2].payload : nil)
     }
-    return opener.open(frames, &secrets.value, name: list.name(of:))
+    return opener.open(frames, secrets, name: list.name(of:))
   }
 
   func connect(to peers: [MeshPeer]) throws(TransportError) {
@@ -135,9 +123,9 @@ final class MeshLoop {
       try socket.set(ZMQ_IMMEDIATE, 1)
       var sealer: Sealer?
       if let secrets {
-        let own = secrets.value.publicKey
-        guard let password = secrets.value.password(from: own, to: peer.publicKey),
-          let made = Sealer(&secrets.value, to: peer.publicKey)
+        let own = secrets.publicKey
+        guard let password = secrets.password(from: own, to: peer.publicKey),
+          let made = Sealer(secrets, to: peer.publicKey)
         else { throw .key(reason: "the key of \(peer.name) is not a Curve25519 key") }
         sealer = made
         try socket.set(ZMQ_PLAIN_USERNAME, own)

@@ -2,7 +2,7 @@ import COpenSSL
 
 /// The secrets that two members of a mesh share. Each derives them from its own secret key and the
 /// other's public key (X25519, then HKDF-SHA256), so that nothing secret is sent.
-struct MeshSecrets {
+final class MeshSecrets {
   let publicKey: String
   private let secretKey: [UInt8]
   private var shared: [String: [UInt8]] = [:]
@@ -18,7 +18,7 @@ struct MeshSecrets {
   }
 
   /// The password that a client sends to a server in the handshake.
-  mutating func password(from client: String, to server: String) -> String? {
+  func password(from client: String, to server: String) -> String? {
     derive(
       with: client == publicKey ? server : client, salt: [], "comd mesh handshake", client, server
     )
@@ -26,12 +26,12 @@ struct MeshSecrets {
   }
 
   /// The 32-byte key for messages from `sender` to `receiver` over one link.
-  mutating func key(from sender: String, to receiver: String, salt: [UInt8]) -> [UInt8]? {
+  func key(from sender: String, to receiver: String, salt: [UInt8]) -> [UInt8]? {
     derive(
       with: sender == publicKey ? receiver : sender, salt: salt, "comd mesh seal", sender, receiver)
   }
 
-  private mutating func derive(
+  private func derive(
     with peer: String, salt: [UInt8], _ purpose: String, _ from: String, _ to: String
   ) -> [UInt8]? {
     guard let secret = secret(with: peer) else { return nil }
@@ -42,7 +42,7 @@ struct MeshSecrets {
     return isDone ? key : nil
   }
 
-  private mutating func secret(with peer: String) -> [UInt8]? {
+  private func secret(with peer: String) -> [UInt8]? {
     if let known = shared[peer] { return known }
     var secret = [UInt8](repeating: 0, count: 32)
     guard let key = keyBytes(peer), unsafe co_x25519(&secret, secretKey, key) else { return nil }
@@ -65,7 +65,7 @@ struct Sealer {
   private var count: UInt64 = 0
 
   /// Nil when the receiver's key is not valid.
-  init?(_ secrets: inout MeshSecrets, to receiver: String) {
+  init?(_ secrets: MeshSecrets, to receiver: String) {
     var random = SystemRandomNumberGenerator()
     let salt = (0..<Self.saltBytes).map { _ in UInt8.random(in: 0...255, using: &random) }
     guard let own = keyBytes(secrets.publicKey),
@@ -119,16 +119,18 @@ struct Opener {
   /// - Parameter name: returns the name for a public key; nil when that key is not allowed.
   /// - Returns: nil when the message is not from a member, was modified, or is a replay.
   mutating func open(
-    _ frames: [Frame], _ secrets: inout MeshSecrets, name: (String) -> String?
+    _ frames: [Frame], _ secrets: MeshSecrets, name: (String) -> String?
   ) -> MeshMessage? {
     guard frames.count == 1 || frames.count == 2, let first = frames.first,
       first.count >= Sealer.clearBytes + overhead
     else { return nil }
     let bytes = first.bytes
     let clear = Array(bytes[..<Sealer.clearBytes])
+    let salt = Array(clear[32...])
     guard let sender = z85(Array(clear[..<32])), let peer = name(sender),
-      var link = links[clear] ?? newLink(clear, from: sender, secrets: &secrets)
+      let key = links[clear]?.key ?? secrets.key(from: sender, to: secrets.publicKey, salt: salt)
     else { return nil }
+    var link = links[clear] ?? Link(key: key)
     let head = unsafe bytes[Sealer.clearBytes...].withUnsafeBytes { unsafe open($0, &link) }
     guard let head else { return nil }
     var payload: Payload?
@@ -141,14 +143,6 @@ struct Opener {
     }
     remember(link, clear)
     return unsafe MeshMessage(peer: peer, head: Array(head.bytes), payload: payload)
-  }
-
-  private func newLink(
-    _ clear: [UInt8], from sender: String, secrets: inout MeshSecrets
-  ) -> Link? {
-    secrets.key(from: sender, to: secrets.publicKey, salt: Array(clear[32...])).map {
-      Link(key: $0)
-    }
   }
 
   /// Call only after a message was opened, so that strangers cannot displace remembered links.

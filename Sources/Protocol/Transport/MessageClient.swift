@@ -1,5 +1,4 @@
 import CZeroMQ
-import Foundation
 import Locks
 
 /// How a client and its server authenticate each other.
@@ -14,9 +13,9 @@ public enum ClientEvent: Sendable {
   /// Connected or reconnected; precedes any message. The caller sends hello and resends
   /// unacknowledged messages.
   case connected
-  /// The connection broke; the client reconnects by itself. `unsent` messages were dropped from the
-  /// queue; messages already sent may be lost, too.
-  case disconnected(unsent: Int)
+  /// The connection broke; the client reconnects by itself. Queued messages were dropped; messages
+  /// already sent may be lost, too.
+  case disconnected
   /// The server does not accept this client's key. The client keeps trying, because its key may be
   /// added later; each attempt is reported.
   case refused
@@ -31,7 +30,7 @@ public final class MessageClient: Sendable {
   public let events: Mailbox<ClientEvent>
   private let outbox: Outbox
   private let target: Target
-  private let ended = Completion()
+  private let thread = LoopThread()
 
   /// The server's endpoint.
   public var endpoint: String { target.endpoint.withLock { $0 } }
@@ -47,23 +46,9 @@ public final class MessageClient: Sendable {
   public init(
     endpoint: String, security: ClientSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
-    let outbox = try Outbox(limits: limits, open: false)
-    let events = Mailbox<ClientEvent>(limits, wakeUp: outbox.wakeUp)
-    let target = Target(endpoint)
-    self.target = target
-    let loop = try ClientLoop(
-      target: target, security: security, limits: limits, outbox: outbox, events: events)
-    self.events = events
-    self.outbox = outbox
-    let ended = ended
-    // The thread takes over ownership; nothing here uses it afterwards.
-    nonisolated(unsafe) let owned = loop
-    let thread = Thread {
-      unsafe owned.run()
-      ended.finish()
-    }
-    thread.name = "zmq client"
-    thread.start()
+    let loop = try ClientLoop(endpoint: endpoint, security: security, limits: limits)
+    (events, outbox, target) = (loop.events, loop.outbox, loop.target)
+    thread.start("zmq client", loop.run)
   }
 
   deinit { outbox.close() }
@@ -85,7 +70,7 @@ public final class MessageClient: Sendable {
   /// Sends queued messages for at most the limits' `linger`, then ends the thread.
   public func close() async {
     beginClosing()
-    await ended.wait()
+    await thread.wait()
   }
 }
 
@@ -97,17 +82,17 @@ final class Target: Sendable {
 
 /// The event loop of the client's thread; no other thread uses these sockets.
 final class ClientLoop {
+  let outbox: Outbox
+  let events: Mailbox<ClientEvent>
+  let target: Target
   private let context: Context
   private let dealer: Socket
   private let monitor: Socket
   private let limits: SocketLimits
-  private let outbox: Outbox
-  private let events: Mailbox<ClientEvent>
   /// Messages that libzmq has not accepted yet, in order.
   private var waiting: [Outgoing] = []
   private var connected = false
   private var endpoint: String
-  private let target: Target
   /// When to reconnect after a failed handshake, which libzmq does not do by itself.
   private var retryAt: ContinuousClock.Instant?
   private var refused = false
@@ -117,15 +102,12 @@ final class ClientLoop {
   private static let checkAfter = Duration.seconds(3)
   private static let turnMessages = 512
 
-  init(
-    target: Target, security: ClientSecurity, limits: SocketLimits, outbox: Outbox,
-    events: Mailbox<ClientEvent>
-  ) throws(TransportError) {
-    self.target = target
-    endpoint = target.endpoint.withLock { $0 }
+  init(endpoint: String, security: ClientSecurity, limits: SocketLimits) throws(TransportError) {
+    self.endpoint = endpoint
     self.limits = limits
-    self.outbox = outbox
-    self.events = events
+    target = Target(endpoint)
+    outbox = try Outbox(limits: limits, open: false)
+    events = Mailbox(limits, wakeUp: outbox.wakeUp)
     context = try Context()
     dealer = try Socket(context, type: ZMQ_DEALER)
     monitor = try Socket(context, type: ZMQ_PAIR)
@@ -133,9 +115,7 @@ final class ClientLoop {
       try configure(security)
       try dealer.connect(endpoint)
     } catch {
-      dealer.close()
-      monitor.close()
-      context.terminate()
+      close()
       throw error
     }
   }
@@ -160,6 +140,10 @@ final class ClientLoop {
   func run() {
     while !outbox.isClosed { runOnce() }
     flush()
+    close()
+  }
+
+  private func close() {
     dealer.close()
     monitor.close()
     context.terminate()
@@ -207,10 +191,10 @@ final class ClientLoop {
     // After a move, this event may refer to the old connection although the new one is already up.
     // Only another handshake can confirm that.
     retryAt = .now + limits.reconnectMax
-    let unsent = waiting.count + outbox.shut()
-    outbox.settle(waiting)
+    outbox.shut()
+    outbox.settle(waiting + outbox.take())
     waiting = []
-    events.put([(.disconnected(unsent: unsent), 0)])
+    events.put([(.disconnected, 0)])
   }
 
   private func followTarget() {

@@ -1,5 +1,3 @@
-import CZeroMQ
-import Foundation
 import Locks
 
 /// One TCP connection of a peer. After a reconnect, the peer has a new one.
@@ -42,19 +40,6 @@ public enum ServerSecurity: Sendable {
   case plainForBenchmarks
 }
 
-/// A server's counters since its start.
-public struct ServerCounters: Hashable, Sendable {
-  public var received = 0
-  public var sent = 0
-  /// Handshakes with keys that are not on the list.
-  public var refusedHandshakes = 0
-  /// Public keys (Z85) of the first peers that were refused, at most 64.
-  public var refusedKeys: Set<String> = []
-  /// Messages from keys that were revoked while connected.
-  public var droppedRevoked = 0
-  public var undeliverable = 0
-}
-
 /// A socket that any number of clients connect to, with a thread of its own.
 ///
 /// It uses no CPU time while idle. Messages of one connection arrive in order. Both queues are
@@ -64,33 +49,18 @@ public final class MessageServer: Sendable {
   public let endpoint: String
   public let events: Mailbox<ServerEvent>
   private let outbox: Outbox
-  private let ended = Completion()
-  private let counts: Counts
+  private let thread = LoopThread()
+  private let refused: RefusedKeys
 
   /// Binds at once.
   /// - Parameter endpoint: like `tcp://*:7700`; port 0 lets the system choose.
   public init(
     endpoint: String, security: ServerSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
-    let outbox = try Outbox(limits: limits, open: true)
-    let events = Mailbox<ServerEvent>(limits, wakeUp: outbox.wakeUp)
-    let counts = Counts()
-    let loop = try ServerLoop(
-      endpoint: endpoint, security: security, limits: limits, outbox: outbox, events: events,
-      counts: counts)
-    self.endpoint = loop.endpoint
-    self.events = events
-    self.outbox = outbox
-    self.counts = counts
-    let ended = ended
-    // The thread takes over ownership; nothing here uses it afterwards.
-    nonisolated(unsafe) let owned = loop
-    let thread = Thread {
-      unsafe owned.run()
-      ended.finish()
-    }
-    thread.name = "zmq server"
-    thread.start()
+    let loop = try ServerLoop(endpoint: endpoint, security: security, limits: limits)
+    (self.endpoint, events, outbox) = (loop.endpoint, loop.events, loop.outbox)
+    refused = loop.refused
+    thread.start("zmq server", loop.run)
   }
 
   deinit { outbox.close() }
@@ -106,16 +76,16 @@ public final class MessageServer: Sendable {
     try await outbox.sendWaiting(frames, to: connection)
   }
 
-  /// A message is counted before its event can be taken.
-  public var counters: ServerCounters { counts.value.withLock { $0 } }
+  /// Public keys (Z85) of the first peers that were refused, at most 64.
+  public var refusedKeys: Set<String> { refused.keys.withLock { $0 } }
 
   /// Sends queued messages for at most the limits' `linger`, then ends the thread.
   public func close() async {
     outbox.close()
-    await ended.wait()
+    await thread.wait()
   }
 }
 
-final class Counts: Sendable {
-  let value = Mutex(ServerCounters())
+final class RefusedKeys: Sendable {
+  let keys = Mutex<Set<String>>([])
 }

@@ -105,17 +105,18 @@ final class Outbox: Sendable {
 
   /// Refuses all further messages.
   func close() {
-    let waiters = state.withLock { state in
-      state.closed = true
-      return takeWaiters(&state)
-    }
+    changeAndWake { $0.closed = true }
     wakeUp.signal()
-    for waiter in waiters { waiter.resume() }
   }
 
-  private func takeWaiters(_ state: inout State) -> [CheckedContinuation<Void, Never>] {
-    defer { state.waiters = [:] }
-    return Array(state.waiters.values)
+  /// Changes the state, and lets all waiting senders try again.
+  private func changeAndWake(_ change: (inout State) -> Void) {
+    let waiters = state.withLock { state in
+      change(&state)
+      defer { state.waiters = [:] }
+      return state.waiters
+    }
+    for waiter in waiters.values { waiter.resume() }
   }
 
   // From the socket's thread.
@@ -135,7 +136,7 @@ final class Outbox: Sendable {
   /// Stops counting messages that libzmq has accepted or that were dropped.
   func settle(_ messages: [Outgoing]) {
     guard !messages.isEmpty else { return }
-    let waiters = state.withLock { state in
+    changeAndWake { state in
       for message in messages {
         state.messages -= 1
         state.bytes -= message.bytes
@@ -143,53 +144,11 @@ final class Outbox: Sendable {
           state.perPeer[connection] = waiting > 1 ? waiting - 1 : nil
         }
       }
-      return takeWaiters(&state)
     }
-    for waiter in waiters { waiter.resume() }
   }
 
   func open() { state.withLock { $0.open = true } }
 
-  /// Refuses messages until `open` and drops those not taken yet.
-  /// - Returns: how many were dropped.
-  func shut() -> Int {
-    let (count, waiters) = state.withLock { state in
-      state.open = false
-      let dropped = state.queue
-      state.queue = []
-      state.messages -= dropped.count
-      state.bytes -= dropped.reduce(0) { $0 + $1.bytes }
-      return (dropped.count, takeWaiters(&state))
-    }
-    for waiter in waiters { waiter.resume() }
-    return count
-  }
-}
-
-/// Lets any number of tasks wait for the end of a thread.
-final class Completion: Sendable {
-  private struct State {
-    var done = false
-    var waiters: [CheckedContinuation<Void, Never>] = []
-  }
-  private let state = Mutex(State())
-
-  func finish() {
-    let waiters = state.withLock { state in
-      state.done = true
-      defer { state.waiters = [] }
-      return state.waiters
-    }
-    for waiter in waiters { waiter.resume() }
-  }
-
-  func wait() async {
-    await withCheckedContinuation { continuation in
-      let done = state.withLock { state in
-        if !state.done { state.waiters.append(continuation) }
-        return state.done
-      }
-      if done { continuation.resume() }
-    }
-  }
+  /// Refuses messages until `open`.
+  func shut() { changeAndWake { $0.open = false } }
 }

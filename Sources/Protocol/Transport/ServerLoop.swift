@@ -4,7 +4,9 @@ import Locks
 
 /// The event loop of the server's thread; no other thread uses these sockets.
 final class ServerLoop {
-  let endpoint: String
+  let outbox: Outbox
+  let events: Mailbox<ServerEvent>
+  let refused = RefusedKeys()
   private let context: Context
   private let router: Socket
   /// Receives libzmq's events about TCP connections.
@@ -12,9 +14,6 @@ final class ServerLoop {
   /// Decides which keys may connect; nil without CURVE.
   private let authenticator: Authenticator?
   private let limits: SocketLimits
-  private let outbox: Outbox
-  private let events: Mailbox<ServerEvent>
-  private let counts: Counts
 
   /// Messages to connections whose queue in libzmq is full, per connection in order.
   private var waiting: [ConnectionID: [Outgoing]] = [:]
@@ -39,14 +38,12 @@ final class ServerLoop {
   /// has space.
   private static let retryMilliseconds = 2
 
-  init(
-    endpoint: String, security: ServerSecurity, limits: SocketLimits, outbox: Outbox,
-    events: Mailbox<ServerEvent>, counts: Counts
-  ) throws(TransportError) {
+  var endpoint: String { router.boundEndpoint }
+
+  init(endpoint: String, security: ServerSecurity, limits: SocketLimits) throws(TransportError) {
     self.limits = limits
-    self.outbox = outbox
-    self.events = events
-    self.counts = counts
+    outbox = try Outbox(limits: limits, open: true)
+    events = Mailbox(limits, wakeUp: outbox.wakeUp)
     context = try Context()
     switch security {
     // The authenticator answers before anyone can connect.
@@ -66,18 +63,18 @@ final class ServerLoop {
       try router.monitorConnections(with: monitor)
       try router.bind(endpoint)
     } catch {
-      router.close()
-      monitor.close()
-      authenticator?.close()
-      context.terminate()
+      close()
       throw error
     }
-    self.endpoint = router.boundEndpoint
   }
 
   func run() {
     while !outbox.isClosed { runOnce() }
     flush()
+    close()
+  }
+
+  private func close() {
     router.close()
     monitor.close()
     authenticator?.close()
@@ -95,12 +92,8 @@ final class ServerLoop {
     let isWanted = !waiting.isEmpty || readable && !ended.isEmpty
     poll(awaited, milliseconds: isWanted ? ServerLoop.retryMilliseconds : nil)
     outbox.wakeUp.drain()
-    if let authenticator {
-      let refused = authenticator.answer()
-      counts.value.withLock { seen in
-        seen.refusedHandshakes += refused.count
-        for key in refused where seen.refusedKeys.count < 64 { seen.refusedKeys.insert(key) }
-      }
+    for key in authenticator?.answer() ?? [] {
+      refused.keys.withLock { if $0.count < 64 { $0.insert(key) } }
     }
     watch()
     send()
@@ -148,10 +141,8 @@ final class ServerLoop {
     func attempt(_ message: Outgoing, to connection: ConnectionID) -> Bool {
       switch deliver(message, to: connection) {
       case .wouldBlock: return false
-      case .sent: counts.value.withLock { $0.sent += 1 }
-      case .unreachable, .failed:
-        counts.value.withLock { $0.undeliverable += 1 }
-        lost.append((.undeliverable(connection, message.frames), message.bytes))
+      case .sent: break
+      case .failed: lost.append((.undeliverable(connection, message.frames), message.bytes))
       }
       settled.append(message)
       return true
@@ -173,7 +164,7 @@ final class ServerLoop {
   private func deliver(_ message: Outgoing, to connection: ConnectionID) -> SendOutcome {
     if let authenticator {
       guard let key = keys[connection], authenticator.list.name(of: key) != nil else {
-        return .unreachable
+        return .failed
       }
     }
     return router.send([Frame(connection.routing)] + message.frames)
@@ -192,11 +183,9 @@ final class ServerLoop {
       guard let routing = frames.first, frames.count > 1 else { continue }
       let connection = ConnectionID(routing: routing.bytes)
       guard let peer = name(of: sender, on: connection) else {
-        counts.value.withLock { $0.droppedRevoked += 1 }
         sender.disconnect()
         continue
       }
-      counts.value.withLock { $0.received += 1 }
       if sender.descriptor >= 0 {
         descriptors[sender.descriptor] = connection
         silent.remove(sender.descriptor)
@@ -204,12 +193,9 @@ final class ServerLoop {
       let body = Array(frames.dropFirst())
       let size = body.reduce(0) { $0 + $1.count }
       bytes += size
-      received.append(
-        (
-          .message(
-            Incoming(connection: connection, peer: peer, address: sender.address, frames: body)),
-          size
-        ))
+      let incoming = Incoming(
+        connection: connection, peer: peer, address: sender.address, frames: body)
+      received.append((.message(incoming), size))
     }
     events.put(received)
   }

@@ -44,7 +44,7 @@ func poll(_ awaited: [Awaited], milliseconds: Int?) {
 }
 
 /// The result of an attempt to send.
-enum SendOutcome { case sent, wouldBlock, unreachable, failed }
+enum SendOutcome { case sent, wouldBlock, failed }
 
 /// A libzmq socket. It belongs to one thread at a time.
 @safe final class Socket {
@@ -64,27 +64,21 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
   func close() { _ = unsafe zmq_close(handle) }
 
   func set(_ option: Int32, _ value: Int32) throws(TransportError) {
-    var value = value
-    guard unsafe zmq_setsockopt(handle, option, &value, MemoryLayout<Int32>.size) == 0 else {
-      throw .system(call: "zmq_setsockopt \(option)", reason: lastReason())
-    }
-  }
-
-  func set(_ option: Int32, long value: Int64) throws(TransportError) {
-    var value = value
-    guard unsafe zmq_setsockopt(handle, option, &value, MemoryLayout<Int64>.size) == 0 else {
-      throw .system(call: "zmq_setsockopt \(option)", reason: lastReason())
-    }
+    try unsafe set(option, to: [value], bytes: MemoryLayout<Int32>.size)
   }
 
   func set(_ option: Int32, _ text: String) throws(TransportError) {
-    guard unsafe zmq_setsockopt(handle, option, text, text.utf8.count) == 0 else {
+    try unsafe set(option, to: text, bytes: text.utf8.count)
+  }
+
+  private func set(_ option: Int32, to value: UnsafeRawPointer, bytes: Int) throws(TransportError) {
+    guard unsafe zmq_setsockopt(handle, option, value, bytes) == 0 else {
       throw .system(call: "zmq_setsockopt \(option)", reason: lastReason())
     }
   }
 
   func apply(_ limits: SocketLimits) throws(TransportError) {
-    try set(ZMQ_MAXMSGSIZE, long: Int64(limits.frameBytesMax))
+    try unsafe set(ZMQ_MAXMSGSIZE, to: [Int64(limits.frameBytesMax)], bytes: 8)
     try set(ZMQ_SNDHWM, Int32(clamping: limits.highWaterMark))
     try set(ZMQ_RCVHWM, Int32(clamping: limits.highWaterMark))
     try set(ZMQ_LINGER, limits.linger.milliseconds)
@@ -181,11 +175,7 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
       if result >= 0 { continue }
       let reason = zmq_errno()
       _ = unsafe zmq_msg_close(&message)
-      switch reason {
-      case EAGAIN: return .wouldBlock
-      case EHOSTUNREACH: return .unreachable
-      default: return .failed
-      }
+      return reason == EAGAIN ? .wouldBlock : .failed
     }
     return .sent
   }
@@ -200,19 +190,16 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
     while true {
       var message = zmq_msg_t()
       _ = unsafe zmq_msg_init(&message)
+      defer { _ = unsafe zmq_msg_close(&message) }
       var result: Int32
       repeat {
         result = unsafe zmq_msg_recv(&message, handle, ZMQ_DONTWAIT)
       } while result < 0
         && zmq_errno() == EINTR
-      guard result >= 0 else {
-        _ = unsafe zmq_msg_close(&message)
-        return nil
-      }
+      guard result >= 0 else { return nil }
       unsafe inspect(&message)
       let more = unsafe zmq_msg_more(&message) != 0
       if frames.count <= Socket.framesMax { frames.append(unsafe Socket.frame(&message)) }
-      _ = unsafe zmq_msg_close(&message)
       if !more { return frames.count <= Socket.framesMax ? frames : [] }
     }
   }

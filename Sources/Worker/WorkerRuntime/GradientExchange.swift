@@ -128,7 +128,7 @@ package actor GradientExchange {
   /// sums.
   package func open(_ plan: StepPlan) throws {
     guard training == plan.training, member != nil else { return }
-    mesh.dropUnsent { $0 == .sum }
+    mesh.dropUnsent(sumsOnly: true)
     let me = me
     try mesh.connect(
       to: plan.members.filter { $0.worker != me }.map { other in
@@ -339,7 +339,7 @@ package actor GradientExchange {
     let values = chunk?.values ?? state(head.kind, cell, member)
     mesh.send(
       encode(PeerMessage.cell(head)), head.precision.payload(of: values), to: peers,
-      as: head.step == plan.step && chunk != nil ? .sum : .state)
+      isSum: head.step == plan.step && chunk != nil)
   }
 
   /// The memory of a cell's weights, of one of its moments or of its master weights.

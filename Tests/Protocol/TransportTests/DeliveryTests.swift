@@ -83,9 +83,9 @@ struct DeliveryTests {
     }
     #expect(refusal == .full(limit: "10 messages"))
     for _ in 0..<accepted { #expect(await server.nextMessage()?.frames[0].count == large.count) }
-    #expect(server.counters.received == accepted)
     await client.close()
     await server.close()
+    #expect(await server.nextMessage() == nil)
   }
 
   @Test("of many MiB arrive intact, in both directions")
@@ -130,9 +130,9 @@ struct DeliveryTests {
     #expect(await client.connected())
     try client.send([Frame([UInt8](repeating: 0, count: 100_000))])
     #expect(await client.disconnected())
-    #expect(server.counters.received == 0)
     await client.close()
     await server.close()
+    #expect(await server.nextMessage() == nil)
   }
 
   @Test("to a connection that has ended come back as undeliverable")
@@ -145,13 +145,14 @@ struct DeliveryTests {
     let connection = try #require(await server.nextMessage()).connection
     await client.close()
     // Until the server has seen the end of the connection, messages may still leave.
-    var lost: (ConnectionID, [Frame])?
-    while lost == nil {
-      try await server.sendWaiting([frame("anyone there?")], to: connection)
-      let sent = server.counters
-      if sent.undeliverable > 0 { lost = await server.nextUndeliverable() }
-      await Task.yield()
+    let sending = Task {
+      while !Task.isCancelled {
+        try await server.sendWaiting([frame("anyone there?")], to: connection)
+        await Task.yield()
+      }
     }
+    let lost = await server.nextUndeliverable()
+    sending.cancel()
     #expect(lost?.0 == connection)
     #expect(lost?.1.map(\.text) == ["anyone there?"])
     await server.close()

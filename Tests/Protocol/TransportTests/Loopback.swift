@@ -45,7 +45,7 @@ extension Frame {
 extension MessageServer {
   /// The next message; other events are skipped.
   func nextMessage() async -> Incoming? {
-    for await event in events {
+    while let event = await events.next() {
       if case .message(let incoming) = event { return incoming }
     }
     return nil
@@ -53,7 +53,7 @@ extension MessageServer {
 
   /// The next connection that ended; nil when a message comes first.
   func nextClosed() async -> ConnectionID? {
-    for await event in events {
+    while let event = await events.next() {
       switch event {
       case .closed(let connection): return connection
       case .message: return nil
@@ -63,10 +63,11 @@ extension MessageServer {
     return nil
   }
 
-  /// The next undeliverable message; received messages are skipped.
+  /// The next undeliverable message; nil when a message is received first.
   func nextUndeliverable() async -> (ConnectionID, [Frame])? {
-    for await event in events {
+    while let event = await events.next() {
       if case .undeliverable(let connection, let frames) = event { return (connection, frames) }
+      if case .message = event { return nil }
     }
     return nil
   }
@@ -74,7 +75,7 @@ extension MessageServer {
 
 extension MessageClient {
   func nextMessage() async -> [Frame]? {
-    for await event in events {
+    while let event = await events.next() {
       if case .message(let frames) = event { return frames }
     }
     return nil
@@ -82,14 +83,14 @@ extension MessageClient {
 
   /// Skips all events up to `.connected`.
   func connected() async -> Bool {
-    for await event in events {
+    while let event = await events.next() {
       if case .connected = event { return true }
     }
     return false
   }
 
   func disconnected() async -> Bool {
-    for await event in events {
+    while let event = await events.next() {
       if case .disconnected = event { return true }
     }
     return false
@@ -97,7 +98,7 @@ extension MessageClient {
 
   /// Skips all events up to `.refused`; false if a message or connection comes first.
   func refused() async -> Bool {
-    for await event in events {
+    while let event = await events.next() {
       switch event {
       case .refused: return true
       case .connected, .message: return false

@@ -163,16 +163,16 @@ struct MeshTests {
 @Suite("A sealed message")
 struct SealTests {
   private let (a, b): (CurveKeyPair, CurveKeyPair)
-  private var sender: MeshSecrets
-  private var receiver: MeshSecrets
+  private let sender: MeshSecrets
+  private let receiver: MeshSecrets
 
   init() throws {
     (a, b) = (try CurveKeyPair.generate(), try CurveKeyPair.generate())
     (sender, receiver) = (try MeshSecrets(a), try MeshSecrets(b))
   }
 
-  private func sealer(_ secrets: inout MeshSecrets, to keys: CurveKeyPair) throws -> Sealer {
-    let sealer = Sealer(&secrets, to: keys.publicKey)
+  private func sealer(_ secrets: MeshSecrets, to keys: CurveKeyPair) throws -> Sealer {
+    let sealer = Sealer(secrets, to: keys.publicKey)
     return try #require(sealer)
   }
 
@@ -184,29 +184,29 @@ struct SealTests {
   }
 
   private func open(
-    _ frames: [Frame], _ opener: inout Opener, _ receiver: inout MeshSecrets
+    _ frames: [Frame], _ opener: inout Opener, _ receiver: MeshSecrets
   ) -> MeshMessage? {
-    opener.open(frames, &receiver) { $0 == a.publicKey ? "a" : nil }
+    opener.open(frames, receiver) { $0 == a.publicKey ? "a" : nil }
   }
 
   @Test("is opened once by its receiver, and identifies its sender")
   func once() throws {
-    var (sender, receiver, opener) = (sender, receiver, Opener())
-    var sealer = try sealer(&sender, to: b)
+    var opener = Opener()
+    var sealer = try sealer(sender, to: b)
     let frames = try seal([1, 2, 3], [4, 5], &sealer)
     #expect(!frames[1].bytes.contains([4, 5]))
-    let opened = open(frames, &opener, &receiver)
+    let opened = open(frames, &opener, receiver)
     let message = try #require(opened)
     #expect(message.peer == "a" && message.head == [1, 2, 3] && message.bytes == [4, 5])
-    #expect(open(frames, &opener, &receiver) == nil)
+    #expect(open(frames, &opener, receiver) == nil)
     let next = try seal([6], nil, &sealer)
-    #expect(open(next, &opener, &receiver)?.head == [6])
+    #expect(open(next, &opener, receiver)?.head == [6])
   }
 
   @Test("cannot be opened if modified, truncated or given another message's payload")
   func changed() throws {
-    var (sender, receiver, opener) = (sender, receiver, Opener())
-    var sealer = try sealer(&sender, to: b)
+    var opener = Opener()
+    var sealer = try sealer(sender, to: b)
     for frame in 0..<2 {
       let length = try seal([1, 2, 3], [4, 5], &sealer)[frame].count
       for place in 0..<length {
@@ -214,29 +214,29 @@ struct SealTests {
         var bytes = frames[frame].bytes
         bytes[place] ^= 1
         frames[frame] = Frame(bytes)
-        #expect(open(frames, &opener, &receiver) == nil, "byte \(place) of frame \(frame)")
+        #expect(open(frames, &opener, receiver) == nil, "byte \(place) of frame \(frame)")
         frames[frame] = Frame(Array(bytes.prefix(place)))
-        #expect(open(frames, &opener, &receiver) == nil)
+        #expect(open(frames, &opener, receiver) == nil)
       }
     }
     let one = try seal([1], [1], &sealer)
     let other = try seal([2], [2], &sealer)
-    #expect(open([one[0], other[1]], &opener, &receiver) == nil)
-    #expect(open([other[0], one[1]], &opener, &receiver) == nil)
-    #expect(open([], &opener, &receiver) == nil)
-    #expect(open(one, &opener, &receiver)?.bytes == [1])
+    #expect(open([one[0], other[1]], &opener, receiver) == nil)
+    #expect(open([other[0], one[1]], &opener, receiver) == nil)
+    #expect(open([], &opener, receiver) == nil)
+    #expect(open(one, &opener, receiver)?.bytes == [1])
   }
 
   @Test("cannot be opened if it is for another receiver or from a key that is not allowed")
   func others() throws {
     let c = try CurveKeyPair.generate()
-    var (sender, receiver, opener) = (sender, receiver, Opener())
-    var toC = try sealer(&sender, to: c)
+    var opener = Opener()
+    var toC = try sealer(sender, to: c)
     let forC = try seal([1], nil, &toC)
-    #expect(open(forC, &opener, &receiver) == nil)
-    var stranger = try MeshSecrets(c)
-    var fromC = try sealer(&stranger, to: b)
+    #expect(open(forC, &opener, receiver) == nil)
+    let stranger = try MeshSecrets(c)
+    var fromC = try sealer(stranger, to: b)
     let strange = try seal([1], nil, &fromC)
-    #expect(open(strange, &opener, &receiver) == nil)
+    #expect(open(strange, &opener, receiver) == nil)
   }
 }

@@ -30,18 +30,19 @@ struct SecurityTests {
   func unknown() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
-    let stranger = try loopback.client(CurveKeyPair.generate(), of: server)
+    let keys = try CurveKeyPair.generate()
+    let stranger = try loopback.client(keys, of: server)
     #expect(await stranger.refused())
     #expect(throws: TransportError.notConnected) { try stranger.send([frame("let me in")]) }
     let known = try loopback.client("known", of: server)
     #expect(await known.connected())
     try known.send([frame("here")])
     #expect(await server.nextMessage()?.peer == "known")
-    #expect(server.counters.received == 1)
-    #expect(server.counters.refusedHandshakes >= 1)
+    #expect(server.refusedKeys == [keys.publicKey])
     await stranger.close()
     await known.close()
     await server.close()
+    #expect(await server.nextMessage() == nil)
   }
 
   @Test("is admitted without a restart once its key is allowed")
@@ -72,8 +73,6 @@ struct SecurityTests {
     try client.send([frame("after")])
     #expect(await client.disconnected())
     #expect(await client.refused())
-    #expect(server.counters.received == 1)
-    #expect(server.counters.droppedRevoked == 1)
 
     try server.send([frame("secret")], to: incoming.connection)
     #expect(await server.nextUndeliverable()?.0 == incoming.connection)
@@ -93,7 +92,6 @@ struct SecurityTests {
     try server.send([frame("secret")], to: incoming.connection)
     let lost = try #require(await server.nextUndeliverable())
     #expect(lost.1.map(\.text) == ["secret"])
-    #expect(server.counters.sent == 0)
     await client.close()
     await server.close()
   }

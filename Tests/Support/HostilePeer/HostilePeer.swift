@@ -84,7 +84,7 @@ private actor Peer {
   // MARK: - The coordinator
 
   private func readControl() async {
-    for await event in control.events {
+    while let event = await control.events.next() {
       switch event {
       case .connected: send([Frame(encode(.hello(hello)))], to: control, "control")
       case .message(let frames):
@@ -107,7 +107,7 @@ private actor Peer {
   }
 
   private func readBulk() async {
-    for await event in bulk.events {
+    while let event = await bulk.events.next() {
       guard case .message(let frames) = event, let head = frames.first else { continue }
       let payload = frames.dropFirst().first?.bytes ?? []
       switch try? decodeBulkReply(head.bytes, payloadBytes: payload.count) {
