@@ -24,9 +24,14 @@ private let latenessMax = 0.25
 public func rankOwners(virtualRanks: Int, paces: [Double]) -> [Int] {
   precondition(virtualRanks > 0 && !paces.isEmpty, "at least 1 virtual rank and 1 member expected")
   precondition(paces.allSatisfy { $0 > 0 && $0.isFinite }, "paces above 0 expected")
-  let first = earliestEnd(virtualRanks: virtualRanks, paces: paces)
+  // The times at which some member could finish one more rank.
+  let ends = paces.flatMap { pace in (1...virtualRanks).map { Double($0) * pace } }.sorted()
+  let first =
+    ends.first { end in
+      rankCaps(virtualRanks: virtualRanks, paces: paces, end: end).reduce(0, +) >= virtualRanks
+    } ?? ends[ends.count - 1]
   var best: (owners: [Int], excess: Double)?
-  for end in [first] + laterEnds(than: first, virtualRanks: virtualRanks, paces: paces) {
+  for end in [first] + laterEnds(than: first, among: ends) {
     let caps = rankCaps(virtualRanks: virtualRanks, paces: paces, end: end)
     let owners = cut(virtualRanks: virtualRanks, caps: caps)
     let excess = ReductionPlan(
@@ -66,14 +71,10 @@ package func rankOwners(
   return before.compactMap { $0 ?? newOwners.popFirst() }
 }
 
-/// Later deadlines to try, up to `latenessMax`: a selection of the times at which some member could
-/// finish one more rank.
-private func laterEnds(than first: Double, virtualRanks: Int, paces: [Double]) -> [Double] {
+/// A selection of later deadlines to try, up to `latenessMax`.
+private func laterEnds(than first: Double, among all: [Double]) -> [Double] {
   let last = first * (1 + latenessMax)
-  let ends = Set(
-    paces.flatMap { pace in (1...virtualRanks).map { Double($0) * pace } }
-      .filter { $0 > first && $0 <= last }
-  ).sorted()
+  let ends = Set(all.filter { $0 > first && $0 <= last }).sorted()
   let step = max(1, ends.count / 16)
   return stride(from: step - 1, to: ends.count, by: step).map { ends[$0] }
 }
@@ -113,18 +114,6 @@ private func cut(virtualRanks: Int, caps: [Int]) -> [Int] {
 /// How many ranks each member can finish by `end`.
 private func rankCaps(virtualRanks: Int, paces: [Double], end: Double) -> [Int] {
   paces.map { pace in Int(min(Double(virtualRanks), (end / pace * (1 + 1e-9)).rounded(.down))) }
-}
-
-/// The earliest time by which the members can finish all ranks: a multiple of some member's pace.
-private func earliestEnd(virtualRanks: Int, paces: [Double]) -> Double {
-  let ends = paces.flatMap { pace in (1...virtualRanks).map { Double($0) * pace } }.sorted()
-  var (low, high) = (0, ends.count - 1)
-  while low < high {
-    let middle = (low + high) / 2
-    let caps = rankCaps(virtualRanks: virtualRanks, paces: paces, end: ends[middle])
-    if caps.reduce(0, +) >= virtualRanks { high = middle } else { low = middle + 1 }
-  }
-  return ends[low]
 }
 
 /// How many maximal subtrees of the summation tree make up these ranks.

@@ -2,6 +2,7 @@ import Domain
 import ExchangePlan
 import Foundation
 import Kernels
+import Transformer
 
 /// The gradient sums that this member computes in one step, and the vectors that hold them.
 struct RankSums {
@@ -204,15 +205,11 @@ struct FinishedCells {
   /// - Parameter range: must not overlap with earlier ones.
   /// - Returns: cells that this range completes.
   mutating func take(_ range: Range<Int>) -> [Int] {
-    // The first cell that ends after the start of the range.
-    var (low, high) = (0, grid.cells.count)
-    while low < high {
-      let middle = (low + high) / 2
-      let isBefore = grid.cells[middle].upperBound <= range.lowerBound
-      if isBefore { low = middle + 1 } else { high = middle }
+    let first = grid.cells.indices.partitioningIndex {
+      grid.cells[$0].upperBound > range.lowerBound
     }
     var finished: [Int] = []
-    for cell in low..<grid.cells.count {
+    for cell in first..<grid.cells.count {
       let common = grid.cells[cell].clamped(to: range)
       if common.isEmpty { break }
       missing[cell] -= common.count

@@ -1,6 +1,6 @@
 extension Range<Int> {
   /// Binary search for the index from which `isPast` holds; `upperBound` if it never does.
-  func partitioningIndex(where isPast: (Int) -> Bool) -> Int {
+  package func partitioningIndex(where isPast: (Int) -> Bool) -> Int {
     var (low, high) = (lowerBound, upperBound)
     while low < high {
       let middle = (low + high) / 2
