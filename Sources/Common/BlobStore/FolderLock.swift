@@ -18,24 +18,21 @@ public final class FolderLock: Sendable {
     guard descriptor >= 0 else {
       throw .io(path: path, reason: String(cString: strerror(errno)))
     }
+    // If this initializer throws from here on, `deinit` closes the file.
+    self.descriptor = descriptor
     guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
       let words = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-      close(descriptor)
       throw .held(by: Int32(words.trimmingCharacters(in: .whitespacesAndNewlines)))
     }
     // A killed process leaves its id behind; any other content means that this is a user's file.
     let before = FileManager.default.contents(atPath: path) ?? Data()
     guard before.allSatisfy({ $0 == UInt8(ascii: "\n") || (0x30...0x39).contains($0) }) else {
-      close(descriptor)
       throw .io(path: path, reason: "already exists and would be overwritten: move it away")
     }
     let words = Array("\(getpid())\n".utf8)
     guard ftruncate(descriptor, 0) == 0, write(descriptor, words, words.count) == words.count else {
-      let reason = String(cString: strerror(errno))
-      close(descriptor)
-      throw .io(path: path, reason: reason)
+      throw .io(path: path, reason: String(cString: strerror(errno)))
     }
-    self.descriptor = descriptor
   }
 
   deinit {

@@ -1,7 +1,7 @@
 public import Domain
 public import Executors
 import Foundation
-import BlobStore
+public import BlobStore
 import Kernels
 public import Logging
 public import Settings
@@ -62,8 +62,7 @@ public enum WorkerEnd: Hashable, Sendable { case runOver, drained, stopped }
 
 /// Why a worker cannot continue.
 public enum WorkerError: Error, CustomStringConvertible {
-  case folderInUse(String, holder: Int32?)
-  case folder(path: String, reason: String)
+  case folder(String, FolderLockError)
   case refused(Refusal)
   /// The coordinator has not accepted the key for a while.
   case unknownKey(coordinator: String)
@@ -75,19 +74,19 @@ public enum WorkerError: Error, CustomStringConvertible {
   public var isRefusal: Bool {
     switch self {
     case .refused, .unknownKey: true
-    case .folderInUse, .folder, .noPort, .noCoordinator: false
+    case .folder, .noPort, .noCoordinator: false
     }
   }
 
   public var description: String {
     switch self {
-    case .folderInUse(let folder, let holder):
+    case .folder(let folder, .held(let holder)):
       "\(folder) is in use by another worker"
         + (holder.map { ", process \($0)" } ?? "") + "; give each worker its own --dir"
     case .noPort(let ports, let error):
       "a worker needs two free ports in \(ports.lowerBound)-\(ports.upperBound) for other workers; "
         + "choose another range with --ports. Last error: \(error)"
-    case .folder(let path, let reason): "\(path): \(reason); choose a writable --dir"
+    case .folder(_, .io(let path, let reason)): "\(path): \(reason); choose a writable --dir"
     case .refused(.protocolVersion(let ours, let yours)):
       "the coordinator uses protocol version \(ours), but this worker uses \(yours): "
         + "install the same version of comd on both"
@@ -261,10 +260,7 @@ public struct WorkerService: Sendable {
     do {
       return try FolderLock(folder: folder)
     } catch {
-      switch error {
-      case .held(let holder): throw .folderInUse(folder, holder: holder)
-      case .io(let path, let reason): throw .folder(path: path, reason: reason)
-      }
+      throw .folder(folder, error)
     }
   }
 }
