@@ -5,14 +5,20 @@ import WireFormat
 import Locks
 import Transport
 
-/// A worker's human-readable status, such as model loading or fine-tuning progress.
+/// What a worker is doing, for its heartbeats, which read it while the worker computes.
 final class Activity: Sendable {
   private let words = Mutex("")
+  private let status = Mutex<(id: TrainingID, status: TrainingStatus)?>(nil)
 
-  /// Empty if there is nothing to report.
+  /// For people, such as model loading or fine-tuning progress; empty if there is nothing to say.
   var text: String {
     get { words.withLock { $0 } }
     set { words.withLock { $0 = newValue } }
+  }
+
+  var training: (id: TrainingID, status: TrainingStatus)? {
+    get { status.withLock { $0 } }
+    set { status.withLock { $0 = newValue } }
   }
 }
 
@@ -33,12 +39,10 @@ final class HeartbeatSender: Sendable {
   private let state = Mutex(State())
   private let woken = ThreadSignal()
   private let control: MessageClient
-  private let trainingStatus: TrainingStatusBox
   private let activity: Activity
 
-  init(control: MessageClient, trainingStatus: TrainingStatusBox, activity: Activity) {
+  init(control: MessageClient, activity: Activity) {
     self.control = control
-    self.trainingStatus = trainingStatus
     self.activity = activity
     let thread = Thread { self.run() }
     thread.name = "heartbeats"
@@ -78,14 +82,13 @@ final class HeartbeatSender: Sendable {
 
   /// Errors are ignored: if a heartbeat cannot be sent, there is no connection to keep alive.
   private func beat() {
-    let training = trainingStatus.current
-    let activity = self.activity.text
+    let (training, text) = (activity.training, activity.text)
     let heartbeat = state.withLock { state in
       state.sequence += 1
       return Heartbeat(
         sequence: state.sequence, holding: state.holding, credit: state.credit,
-        busyMilliseconds: state.busy.milliseconds, training: training?.training,
-        trainingStatus: training?.trainingStatus, activity: activity)
+        busyMilliseconds: state.busy.milliseconds, training: training?.id,
+        trainingStatus: training?.status, activity: text)
     }
     try? control.send([Frame(encode(WorkerMessage.heartbeat(heartbeat)))])
   }

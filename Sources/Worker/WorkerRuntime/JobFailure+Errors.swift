@@ -4,21 +4,14 @@ import BlobStore
 import PromptEncoding
 import Transformer
 
-/// Why an image could not be used as model input.
-enum ImageError: Error {
-  case unavailable(Digest, String)
-  case unreadable(Digest, String)
-}
-
-extension JobFailure {
+extension JobFailure: Error {
   /// Classifies the error of a job or training run for the coordinator, mainly by whether other
   /// workers would fail in the same way.
   ///
   /// - Parameter model: the model that the job or training run uses.
   init(_ error: any Error, model: Digest) {
     switch error {
-    case ImageError.unavailable(let digest, let reason): self = .blobUnavailable(digest, reason)
-    case ImageError.unreadable(let digest, let reason): self = .imageUnreadable(digest, reason)
+    case let failure as JobFailure: self = failure
     case InputError.tooLong(let positions, let limit):
       self = .promptTooLong(tokens: positions, limit: limit)
     case InputError.overMemory, is MemoryShortage: self = .outOfMemory("\(error)")

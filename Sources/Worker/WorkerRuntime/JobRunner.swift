@@ -218,9 +218,9 @@ actor JobRunner {
         images.append(InputImage(name: digest.hex, digest: digest) { bytes })
       } catch BlobTransferError.refused(_, .unknownBlob) {
         // No other worker can fetch it either.
-        throw ImageError.unreadable(digest, "its file was changed or removed")
+        throw JobFailure.imageUnreadable(digest, "its file was changed or removed")
       } catch {
-        throw ImageError.unavailable(digest, "\(error)")
+        throw JobFailure.blobUnavailable(digest, "\(error)")
       }
     }
     return try await backend.answer(request, images: images)

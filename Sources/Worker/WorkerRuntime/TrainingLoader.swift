@@ -106,8 +106,10 @@ struct TrainingLoader: Sendable {
   ) throws -> PixelValues {
     defer { withExtendedLifetime(pin) {} }
     let bytes: [UInt8]
-    do { bytes = try cache.read(digest) } catch { throw ImageError.unavailable(digest, "\(error)") }
-    do { return try process(bytes) } catch { throw ImageError.unreadable(digest, "\(error)") }
+    do { bytes = try cache.read(digest) } catch {
+      throw JobFailure.blobUnavailable(digest, "\(error)")
+    }
+    do { return try process(bytes) } catch { throw JobFailure.imageUnreadable(digest, "\(error)") }
   }
 }
 

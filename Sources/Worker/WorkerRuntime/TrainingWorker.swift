@@ -22,12 +22,12 @@ actor TrainingWorker {
     case command(CoordinatorMessage)
     case exchange(ExchangeEvent)
     case repeatLastWord
-    case uploadFailed(UploadQueue.Failure)
+    case uploadFailed(TrainingID, any Error)
   }
 
   nonisolated let me: WorkerID
-  nonisolated let latestAttempt: AttemptFence
-  nonisolated let trainingStatus = TrainingStatusBox()
+  private nonisolated let latestAttempt = AttemptFence()
+  private let activity: Activity
   private let loader: TrainingLoader
   private nonisolated let members: AllowList
   private let exchange: GradientExchange
@@ -55,18 +55,18 @@ actor TrainingWorker {
 
   init(
     me: WorkerID, loader: TrainingLoader, mesh: Mesh, members: AllowList,
-    fence: AttemptFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
+    activity: Activity, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
   ) throws {
     (self.me, self.loader) = (me, loader)
     self.members = members
     let (items, inbox) = AsyncStream<Item>.makeStream()
     (self.items, self.inbox) = (items, inbox)
     exchange = try GradientExchange(
-      me: me, mesh: mesh, coordinator: { control.endpoint }, fence: fence, log: log
+      me: me, mesh: mesh, coordinator: { control.endpoint }, fence: latestAttempt, log: log
     ) {
       inbox.yield(.exchange($0))
     }
-    latestAttempt = fence
+    self.activity = activity
     self.control = control
     self.compute = compute
     self.outbox = outbox
@@ -89,18 +89,17 @@ actor TrainingWorker {
   /// Resends the messages that the coordinator may have missed while it was unreachable.
   nonisolated func repeatLastWord() { inbox.yield(.repeatLastWord) }
 
+  /// Uploads checkpoints and trained students until cancelled.
+  nonisolated func upload() async { await outbox.run { self.inbox.yield(.uploadFailed($0, $1)) } }
+
   /// Takes part in training until cancelled.
   /// - Parameter worked: called with the duration of each unit of work.
   func run(worked: @Sendable (Duration) -> Void) async {
     exchange.start()
     let watch = Task { await exchange.watch() }
-    let uploads = Task { [outbox, inbox] in
-      for await failure in outbox.failures { inbox.yield(.uploadFailed(failure)) }
-    }
     let clock = ContinuousClock()
     for await item in items { worked(await clock.measure { await handle(item) }) }
     watch.cancel()
-    uploads.cancel()
     await exchange.mesh.close()
   }
 
@@ -111,8 +110,8 @@ actor TrainingWorker {
     case .repeatLastWord:
       if let lastVote { send(.vote(lastVote)) }
       sendStatus()
-    case .uploadFailed(let failure):
-      if failure.training == state?.plan.training { fail(failure.error) }
+    case .uploadFailed(let training, let error):
+      if training == state?.plan.training { fail(error) }
     }
   }
 
@@ -178,7 +177,7 @@ actor TrainingWorker {
   private func prepare(_ plan: TrainingPlan) async {
     if let state, state.plan.training == plan.training,
       state.plan.rollbackGeneration >= plan.rollbackGeneration,
-      case .following = trainingStatus.current?.trainingStatus
+      case .following = activity.training?.status
     {
       return sendStatus()
     }
@@ -348,7 +347,7 @@ actor TrainingWorker {
     attempt = 0
     lastVote = nil
     sums = RankSums(count: 0, .f32)
-    trainingStatus.set(nil)
+    activity.training = nil
   }
 
   private func fail(_ error: any Error) {
@@ -358,9 +357,7 @@ actor TrainingWorker {
 
   /// Reports a failure. Follow-on errors are ignored until the next attempt.
   private func fail(_ training: TrainingID, _ failure: JobFailure) {
-    if let current = trainingStatus.current, current.training == training,
-      case .failed = current.trainingStatus
-    {
+    if let current = activity.training, current.id == training, case .failed = current.status {
       return
     }
     log.error("\(training): \(failure)")
@@ -369,13 +366,13 @@ actor TrainingWorker {
   }
 
   private func setStatus(_ training: TrainingID, _ new: TrainingStatus) {
-    trainingStatus.set(TrainingStatusBox.Entry(training: training, trainingStatus: new))
+    activity.training = (training, new)
     sendStatus()
   }
 
   private func sendStatus() {
-    guard let current = trainingStatus.current else { return }
-    send(.trainingStatus(current.training, current.trainingStatus))
+    guard let current = activity.training else { return }
+    send(.trainingStatus(current.id, current.status))
   }
 
   /// A message is lost if the coordinator is unreachable; `repeatLastWord` sends it again.

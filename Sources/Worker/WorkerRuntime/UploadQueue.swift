@@ -60,18 +60,9 @@ actor UploadQueue {
     }
   }
 
-  /// The uploads of a training run keep failing, so it cannot continue.
-  struct Failure: Sendable {
-    var training: TrainingID
-    var error: any Error
-  }
-
   /// Number of consecutive failures before they are reported. Fewer are harmless, as the
   /// coordinator requests missing uploads again.
   private static let failuresMax = 3
-
-  nonisolated let failures: AsyncStream<Failure>
-  private let failed: AsyncStream<Failure>.Continuation
 
   private let backlog = Mutex(UploadBacklog())
   private nonisolated let arrivals = Signal()
@@ -84,7 +75,6 @@ actor UploadQueue {
   init(
     library: ModelLibrary, blobs: BlobClient, folder: String, control: MessageClient, log: Logger
   ) {
-    (failures, failed) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     self.library = library
     self.blobs = blobs
     self.folder = folder
@@ -100,7 +90,8 @@ actor UploadQueue {
   nonisolated var hasExport: Bool { backlog.withLock { $0.hasExport } }
 
   /// Uploads one item after the other until cancelled.
-  func run() async {
+  /// - Parameter failed: called when uploads keep failing, so that a training run cannot continue.
+  func run(failed: @Sendable (TrainingID, any Error) -> Void) async {
     var failuresInRow = 0
     while !Task.isCancelled {
       await arrivals.wait()
@@ -113,7 +104,7 @@ actor UploadQueue {
           log.error("an upload failed: \(error)")
           failuresInRow += 1
           if failuresInRow < Self.failuresMax { continue }
-          failed.yield(Failure(training: item.training, error: error))
+          failed(item.training, error)
           failuresInRow = 0
         }
       }

@@ -180,12 +180,12 @@ public struct WorkerService: Sendable {
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
     let uploads = UploadQueue(
       library: library, blobs: blobs, folder: folder, control: control, log: log)
+    let activity = Activity()
     let rank = try TrainingWorker(
       me: me, loader: TrainingLoader(library: library, blobs: blobs, cache: cache), mesh: mesh,
-      members: members, fence: AttemptFence(), control: control,
+      members: members, activity: activity, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)
-    let activity = Activity()
     let runner = try JobRunner(
       library: library, blobs: blobs, compute: compute,
       memoryBytes: options.memoryBytes.map { Int($0) }, commands: options.engine,
@@ -213,7 +213,7 @@ public struct WorkerService: Sendable {
     }
     // The worker continues when one of these returns, and ends when one throws.
     let tasks: [@Sendable () async throws -> Void] = [
-      blobs.run, share.run, uploads.run, followMoves, links.run, session.offerAgain, session.begin,
+      blobs.run, share.run, rank.upload, followMoves, links.run, session.offerAgain, session.begin,
       session.compute, session.keep, session.train,
     ]
     return try await withThrowingTaskGroup(of: WorkerEnd?.self) { group in

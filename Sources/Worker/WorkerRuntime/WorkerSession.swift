@@ -76,8 +76,7 @@ actor WorkerSession {
     self.links = links
     self.awayMax = awayMax
     self.activity = activity
-    heartbeats = HeartbeatSender(
-      control: control, trainingStatus: rank.trainingStatus, activity: activity)
+    heartbeats = HeartbeatSender(control: control, activity: activity)
     self.log = log
   }
 

@@ -20,16 +20,3 @@ package final class AttemptFence: Sendable {
     newest.withLock { newest in (training, attempt) < newest }
   }
 }
-
-/// This worker's training status, written by `TrainingWorker` and read by the heartbeats while it
-/// computes.
-final class TrainingStatusBox: Sendable {
-  struct Entry: Sendable {
-    var training: TrainingID
-    var trainingStatus: TrainingStatus
-  }
-  private let entry = Mutex<Entry?>(nil)
-
-  var current: Entry? { entry.withLock { $0 } }
-  func set(_ new: Entry?) { entry.withLock { $0 = new } }
-}
