@@ -123,10 +123,7 @@ final class BlobCache: Sendable {
       state.withLock { $0.arriving[blob] = partial }
       return partial
     } catch {
-      state.withLock { state in
-        state.ledger.forget(blob)
-        state.ledger.unpin(blob)
-      }
+      abandon(blob)
       throw error
     }
   }
@@ -140,11 +137,11 @@ final class BlobCache: Sendable {
   }
 
   /// Stops receiving a blob for now; its chunks stay for a later attempt.
-  func abandon(_ partial: PartialBlob) {
+  func abandon(_ blob: Digest) {
     state.withLock { state in
-      state.arriving[partial.digest] = nil
-      state.ledger.forget(partial.digest)
-      state.ledger.unpin(partial.digest)
+      state.arriving[blob] = nil
+      state.ledger.forget(blob)
+      state.ledger.unpin(blob)
     }
   }
 

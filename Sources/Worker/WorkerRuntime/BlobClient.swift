@@ -291,10 +291,9 @@ actor BlobClient {
   // MARK: - Failure and shutdown
 
   func fail(_ blob: Digest, _ error: any Error) {
-    if let download = downloads.removeValue(forKey: blob) {
-      if let partial = download.course?.partial { cache.abandon(partial) }
-      download.waiting.forEach { $0.resume(throwing: error) }
-    }
+    guard let download = downloads.removeValue(forKey: blob) else { return }
+    if download.course?.partial != nil { cache.abandon(blob) }
+    download.waiting.forEach { $0.resume(throwing: error) }
   }
 
   private func stop() {

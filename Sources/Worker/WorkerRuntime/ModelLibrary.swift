@@ -17,7 +17,7 @@ actor ModelLibrary {
   }
 
   private let blobs: BlobClient
-  private let cache: BlobCache
+  private var cache: BlobCache { blobs.cache }
   private let folder: String
   private let features: FeatureFiles?
   /// Most recently used last.
@@ -26,12 +26,8 @@ actor ModelLibrary {
   /// Keep the files of the most recently requested models on disk.
   private var pins: [(digest: Digest, pin: BlobCache.Pin)] = []
 
-  init(
-    blobs: BlobClient, cache: BlobCache, folder: String, features: FeatureFiles? = nil,
-    loadedMax: Int = 2
-  ) {
+  init(blobs: BlobClient, folder: String, features: FeatureFiles? = nil, loadedMax: Int = 2) {
     self.blobs = blobs
-    self.cache = cache
     self.folder = folder
     self.features = features
     self.loadedMax = loadedMax

@@ -7,29 +7,23 @@ public import Transformer
 
 /// The training state as the coordinator stores it.
 struct SavedState: Sendable {
-  let checkpoint: TrainingCheckpoint
   private let manifest: CheckpointManifest
 
   /// Fetches the blob that lists the parts of the state.
   nonisolated(nonsending) init(_ checkpoint: TrainingCheckpoint, _ blobs: BlobClient) async throws {
-    try self.init(checkpoint, bytes: await blobs.bytes(of: checkpoint.state))
+    try self.init(bytes: await blobs.bytes(of: checkpoint.state))
   }
 
   /// - Parameter bytes: the blob that lists the parts of the state.
-  init(_ checkpoint: TrainingCheckpoint, bytes: [UInt8]) throws {
-    self.checkpoint = checkpoint
-    manifest = try CheckpointManifest(parsing: bytes)
-  }
+  init(bytes: [UInt8]) throws { manifest = try CheckpointManifest(parsing: bytes) }
 
   /// Copies the stored weights into `weights`, (N).
-  nonisolated(nonsending) func restore(
-    _ weights: FloatBuffer, _ blobs: BlobClient, _ cache: BlobCache
-  ) async throws {
+  nonisolated(nonsending) func restore(_ weights: FloatBuffer, _ blobs: BlobClient) async throws {
     let wanted = Set(weightParts)
-    let pin = cache.pin(wanted)
+    let pin = blobs.cache.pin(wanted)
     defer { withExtendedLifetime(pin) {} }
     try await blobs.fetch(wanted)
-    try restore(weights) { try cache.read($0) }
+    try restore(weights) { try blobs.cache.read($0) }
   }
 
   /// - Parameter read: returns the bytes of a blob.
@@ -85,6 +79,6 @@ public func student(
 ) throws -> Model {
   let model = try Model.load(base, adapters: plan.arguments.adapters, seed: plan.arguments.seed)
   let weights = model.parameters[model.layout.range(of: TrainedParts(plan.arguments))]
-  try SavedState(checkpoint, bytes: read(checkpoint.state)).restore(weights, read: read)
+  try SavedState(bytes: read(checkpoint.state)).restore(weights, read: read)
   return model.endingGeneration(asIn: try decodeTrainingSamples(read(plan.dataset)))
 }

@@ -12,7 +12,6 @@ import Transformer
 struct TrainingLoader: Sendable {
   let library: ModelLibrary
   let blobs: BlobClient
-  let cache: BlobCache
 
   /// Runs on the caller's thread, which is the training thread.
   nonisolated(nonsending) func load(
@@ -22,7 +21,7 @@ struct TrainingLoader: Sendable {
     let student = try await library.student(plan.model, plan.arguments, on: compute)
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
-    let pin = cache.pin(shown)
+    let pin = blobs.cache.pin(shown)
     let state: TrainingState
     if let digest = plan.arguments.encoderTeacher {
       // W8A8 halves the time for the targets, and changes them far less than the final error.
@@ -71,7 +70,7 @@ struct TrainingLoader: Sendable {
     }
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {
-      try await SavedState(checkpoint, blobs).restore(state.weights, blobs, cache)
+      try await SavedState(checkpoint, blobs).restore(state.weights, blobs)
     }
     return state
   }
@@ -106,7 +105,7 @@ struct TrainingLoader: Sendable {
   ) throws -> PixelValues {
     defer { withExtendedLifetime(pin) {} }
     let bytes: [UInt8]
-    do { bytes = try cache.read(digest) } catch {
+    do { bytes = try blobs.cache.read(digest) } catch {
       throw JobFailure.blobUnavailable(digest, "\(error)")
     }
     do { return try process(bytes) } catch { throw JobFailure.imageUnreadable(digest, "\(error)") }

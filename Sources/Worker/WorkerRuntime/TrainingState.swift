@@ -95,7 +95,11 @@ struct TrainingState {
   }
 
   /// SHA-256 of the trained weights: equal on every worker after the same step.
-  var weightsDigest: Digest { digest(of: weights) }
+  var weightsDigest: Digest {
+    var hash = IncrementalHash()
+    weights.withUnsafeMutableBufferPointer { hash.update(UnsafeRawBufferPointer($0)) }
+    return hash.finish()
+  }
 
   /// How the student is saved. In f32 inference, rounding it would change answers; in any other
   /// precision, its weights are rounded at least as much when they are loaded.
@@ -191,15 +195,6 @@ struct TrainingStateError: Error, CustomStringConvertible {
 
   var description: String {
     "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
-  }
-}
-
-/// SHA-256 of f32 values in little-endian order.
-func digest(of values: FloatBuffer) -> Digest {
-  values.withUnsafeMutableBufferPointer { buffer in
-    var hash = IncrementalHash()
-    hash.update(UnsafeRawBufferPointer(buffer))
-    return hash.finish()
   }
 }
 

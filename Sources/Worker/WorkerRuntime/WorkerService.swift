@@ -174,15 +174,14 @@ public struct WorkerService: Sendable {
       folder: (options.sharedFolder ?? folder) + "/features", kernelSet: compute.kernelSet,
       bytesMax: options.featureBytes)
     let library = ModelLibrary(
-      blobs: blobs, cache: cache,
-      folder: URL(filePath: folder + "/models").standardizedFileURL.path,
+      blobs: blobs, folder: URL(filePath: folder + "/models").standardizedFileURL.path,
       features: features)
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
     let uploads = UploadQueue(
       library: library, blobs: blobs, folder: folder, control: control, log: log)
     let activity = Activity()
     let rank = try TrainingWorker(
-      me: me, loader: TrainingLoader(library: library, blobs: blobs, cache: cache), mesh: mesh,
+      me: me, loader: TrainingLoader(library: library, blobs: blobs), mesh: mesh,
       members: members, activity: activity, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)

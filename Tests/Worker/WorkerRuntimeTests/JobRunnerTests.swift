@@ -32,7 +32,7 @@ private struct Workshop {
     let models = cluster.folder + "/models"
     try FileManager.default.createDirectory(atPath: models, withIntermediateDirectories: true)
     blobs = BlobClient(client: nobody, cache: cache, peering: peering, log: log)
-    library = ModelLibrary(blobs: blobs, cache: cache, folder: models, loadedMax: 1)
+    library = ModelLibrary(blobs: blobs, folder: models, loadedMax: 1)
     model = try Self.keep(cluster.folder + "/teacher", in: cache)
     image = try cache.put(file: cluster.image)
     noImage = try cache.put(Array("not an image".utf8))

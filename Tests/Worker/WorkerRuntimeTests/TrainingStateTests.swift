@@ -241,14 +241,14 @@ struct TrainingStateTests {
     }
     let manifest = CheckpointManifest(first.plan, step: 2, saved)
     #expect(try CheckpointManifest(parsing: manifest.bytes) == manifest)
-    let stored = try await SavedState(
-      TrainingCheckpoint(step: 2, state: cache.put(manifest.bytes)), blobs)
+    let checkpoint = TrainingCheckpoint(step: 2, state: try cache.put(manifest.bytes))
+    let stored = try await SavedState(checkpoint, blobs)
 
     var second = try state(plan(adapters, gradientFormat: gradientFormat))
     #expect(second.weightsDigest != first.weightsDigest)
-    try await stored.restore(second.weights, blobs, cache)
+    try await stored.restore(second.weights, blobs)
     #expect(second.weightsDigest == first.weightsDigest)
-    let exported = try WorkerRuntime.student(of: first.plan, at: stored.checkpoint, base: path) {
+    let exported = try WorkerRuntime.student(of: first.plan, at: checkpoint, base: path) {
       try $0 == first.plan.dataset ? encode([TrainingSample]()) : cache.read($0)
     }
     #expect(exported.parameters.array == first.model.parameters.array)
@@ -305,7 +305,7 @@ struct TrainingStateTests {
     for other in [nil, LoRAConfig(rank: 4)] {
       let state = try state(plan(other))
       await #expect(throws: TrainingStateError.self) {
-        try await stored.restore(state.weights, blobs, cache)
+        try await stored.restore(state.weights, blobs)
       }
     }
     await #expect(throws: TrainingStateError.self) {
