@@ -54,41 +54,36 @@ public struct JSONParser {
   }
 
   private mutating func object(depth: Int) throws(Failure) -> JSONValue {
-    position += 1
     var members: [JSONMember] = []
-    if visible() == UInt8(ascii: "}") {
-      position += 1
-      return .object(members)
-    }
-    while true {
+    while try hasElement(before: "}", isFirst: members.isEmpty) {
       guard visible() == UInt8(ascii: "\"") else { throw expected("a quoted field name") }
       let name = try text()
       guard visible() == UInt8(ascii: ":") else { throw expected("a colon") }
       position += 1
       members.append(JSONMember(name: name, value: try value(depth: depth + 1)))
-      if try ends(with: UInt8(ascii: "}"), "a comma or }") { return .object(members) }
     }
+    return .object(members)
   }
 
   private mutating func list(depth: Int) throws(Failure) -> JSONValue {
-    position += 1
     var values: [JSONValue] = []
-    if visible() == UInt8(ascii: "]") {
-      position += 1
-      return .array(values)
-    }
-    while true {
+    while try hasElement(before: "]", isFirst: values.isEmpty) {
       values.append(try value(depth: depth + 1))
-      if try ends(with: UInt8(ascii: "]"), "a comma or ]") { return .array(values) }
     }
+    return .array(values)
   }
 
-  /// Consumes a comma or the closing bracket `end`, and returns whether it was the bracket.
-  private mutating func ends(with end: UInt8, _ what: String) throws(Failure) -> Bool {
-    let byte = visible()
-    guard byte == end || byte == UInt8(ascii: ",") else { throw expected(what) }
+  /// Consumes the opening bracket or a comma and, if no element follows, the closing bracket `end`.
+  private mutating func hasElement(before end: Unicode.Scalar, isFirst: Bool) throws(Failure)
+    -> Bool
+  {
+    if isFirst || visible() == UInt8(ascii: ",") {
+      position += 1
+      guard isFirst, visible() == UInt8(ascii: end) else { return true }
+    }
+    guard visible() == UInt8(ascii: end) else { throw expected("a comma or \(end)") }
     position += 1
-    return byte == end
+    return false
   }
 
   private mutating func literal() throws(Failure) -> JSONValue {

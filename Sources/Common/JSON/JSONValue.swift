@@ -20,6 +20,11 @@ public enum JSONValue: Hashable, Sendable {
   }
 }
 
+extension JSONValue: ExpressibleByDictionaryLiteral, ExpressibleByStringLiteral {
+  public init(dictionaryLiteral pairs: (String, JSONValue)...) { self = .members(pairs) }
+  public init(stringLiteral text: String) { self = .string(text) }
+}
+
 public struct JSONMember: Hashable, Sendable {
   public var name: String
   public var value: JSONValue
@@ -39,6 +44,24 @@ extension JSONValue {
   public func member(_ name: String) -> JSONValue? {
     guard case .object(let members) = self else { return nil }
     return members.last { $0.name == name && $0.name.utf8.elementsEqual(name.utf8) }?.value
+  }
+
+  /// An integer, also when written like `4.0`.
+  public var integerValue: Int? {
+    switch self {
+    case .integer(let value): Int(value)
+    case .number(let value): Int(exactly: value)
+    case .null, .bool, .literal, .string, .array, .object: nil
+    }
+  }
+
+  /// Any number of the strict dialect.
+  public var real: Double? {
+    switch self {
+    case .integer(let value): Double(value)
+    case .number(let value): value
+    case .null, .bool, .literal, .string, .array, .object: nil
+    }
   }
 
   /// A description of the value's type, for error messages.

@@ -82,19 +82,13 @@ struct RequestObject {
       ? " between \(range.lowerBound) and \(range.upperBound)"
       : range.lowerBound > .min ? " of at least \(range.lowerBound)" : " of 64 bits"
     return try value(name, expected: "an integer" + bounds) { value in
-      let integer: Int? =
-        switch value {
-        case .integer(let integer): Int(integer)
-        case .number(let number): Int(exactly: number)
-        default: nil
-        }
-      return integer.flatMap { range.contains($0) ? $0 : nil }
+      value.integerValue.flatMap { range.contains($0) ? $0 : nil }
     }
   }
 
   mutating func number(_ name: String, in range: ClosedRange<Double>) throws -> Double? {
     try value(name, expected: "between \(range.lowerBound) and \(range.upperBound)") { value in
-      value.asNumber.flatMap { range.contains($0) ? $0 : nil }
+      value.real.flatMap { range.contains($0) ? $0 : nil }
     }
   }
 
@@ -108,19 +102,9 @@ struct RequestObject {
   /// Accepts the member of an unsupported feature only with values that do not request it.
   mutating func accept(_ name: String, only allowed: JSONValue...) throws {
     guard let value = value(name) else { return }
-    if allowed.contains(value) || value.asNumber.map({ allowed.contains(.number($0)) }) == true {
+    if allowed.contains(value) || value.real.map({ allowed.contains(.number($0)) }) == true {
       return
     }
     throw problem(name, "\(value.kind) is \(Self.unsupported)")
-  }
-}
-
-extension JSONValue {
-  fileprivate var asNumber: Double? {
-    switch self {
-    case .integer(let integer): Double(integer)
-    case .number(let number): number
-    default: nil
-    }
   }
 }

@@ -160,23 +160,11 @@ extension JSONValue {
   static func int(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(value)) }
   static func integers(_ values: [Int]) -> JSONValue { .array(values.map(int)) }
   static func token(_ id: Int32?) -> JSONValue { id.map(int) ?? .null }
+}
 
-  /// An integer, also when written like `4.0`.
-  var integerValue: Int? {
-    switch self {
-    case .integer(let value): Int(value)
-    case .number(let value): Int(exactly: value)
-    case .null, .bool, .literal, .string, .array, .object: nil
-    }
-  }
-
-  var real: Double? {
-    switch self {
-    case .integer(let value): Double(value)
-    case .number(let value): value
-    case .null, .bool, .literal, .string, .array, .object: nil
-    }
-  }
+extension JSONValue? {
+  /// What was found under a key, for error messages.
+  var kind: String { self?.kind ?? "nothing" }
 }
 
 /// Reads a JSON document strictly: one value, UTF-8, nothing after it.

@@ -72,7 +72,7 @@ public struct AdapterConfig: Sendable {
     guard config.value("peft_type") == .string("LORA"), case .object(let members) = config.json
     else {
       throw config.unsupportedOption(
-        "peft_type", config.value("peft_type")?.kind ?? "nothing", expected: "\"LORA\"")
+        "peft_type", config.value("peft_type").kind, expected: "\"LORA\"")
     }
     for member in members where member.value.isEnabled && !supportedKeys.contains(member.name) {
       throw config.unsupportedOption(

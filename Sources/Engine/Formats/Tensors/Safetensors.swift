@@ -117,22 +117,21 @@ private func safetensorsEntries(
     let subject = "tensor \(member.name)"
     guard case .string(let dtype) = member.value["dtype"], let encoding = encodings[dtype] else {
       throw failure(
-        subject, .malformed(found: "dtype \(member.value["dtype"]?.kind ?? "nothing")"),
+        subject, .malformed(found: "dtype \(member.value["dtype"].kind)"),
         "one of \(encodings.keys.sorted().joined(separator: " "))")
     }
     guard let shape = integers(member.value["shape"]), shape.count <= 8,
       let size = storedSize(of: shape, encoding)
     else {
       throw failure(
-        subject, .malformed(found: "shape \(member.value["shape"]?.kind ?? "nothing")"),
+        subject, .malformed(found: "shape \(member.value["shape"].kind)"),
         "at most 8 dimensions, none negative")
     }
     guard let offsets = integers(member.value["data_offsets"]), offsets.count == 2,
       offsets[0] >= 0, offsets[1] >= offsets[0], offsets[1] - offsets[0] == size
     else {
       throw failure(
-        subject,
-        .malformed(found: "data_offsets \(member.value["data_offsets"]?.kind ?? "nothing")"),
+        subject, .malformed(found: "data_offsets \(member.value["data_offsets"].kind)"),
         "two offsets \(size) bytes apart")
     }
     guard offsets[1] <= file.count - dataStart else {
