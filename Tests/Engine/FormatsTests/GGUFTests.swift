@@ -261,7 +261,7 @@ struct GGUFTests {
     let qwen = try GGUFFile(path: folder + "/Qwen2.5-Coder-0.5B-Instruct.Q4_K_M.gguf")
     let qwenConfig = try qwen.decoderConfig()
     #expect(qwenConfig.architecture == .qwen2 && qwenConfig.queryKeyValueBias)
-    #expect(!qwenConfig.tiedEmbedding && qwenConfig.architecture.gguf.ropeStyle == .halfSplit)
+    #expect(!qwenConfig.tiedEmbedding && !qwenConfig.architecture.gguf.interleavesRope)
     let tensors = try qwen.huggingFaceTensors()
     #expect(tensors.names.count == 291)
     #expect(try tensors.shape(of: "model.layers.23.mlp.down_proj.weight") == [896, 4864])

@@ -77,7 +77,7 @@ extension ClassifierConfig {
     }
     self.init(encoder: encoder, featureLayers: layers, hasAttentionPooling: pools)
     headSizes = try own.integers("head_sizes", default: [], in: 1...4_096, count: 0...4_096)
-    if let names = try config.object("id2label"), classCount <= names.memberCount {
+    if let names = try config.object("id2label"), classCount <= names.members.count {
       for index in 0..<classCount { labels.append(try names.string("\(index)") ?? "") }
     }
   }
@@ -92,10 +92,6 @@ extension ClassifierConfig {
       $0 == encoder.family.poolingKey ? ($0, .bool(hasAttentionPooling)) : ($0, $1)
     } + [(Self.key, own)] + (names.isEmpty ? [] : [("id2label", .members(names))])
   }
-}
-
-extension ConfigObject {
-  fileprivate var memberCount: Int { if case .object(let all) = json { all.count } else { 0 } }
 }
 
 extension VisionConfig {

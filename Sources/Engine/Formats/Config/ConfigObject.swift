@@ -8,33 +8,42 @@ struct ConfigObject {
   let file: String
   /// Names of the enclosing objects, each followed by a dot; empty at the top.
   let prefix: String
-  let json: JSONValue
+  let members: [JSONMember]
 
   init(file: String, prefix: String = "", json: JSONValue) throws(FormatError) {
     self.file = file
     self.prefix = prefix
-    self.json = json
-    guard case .object = json else {
+    guard case .object(let members) = json else {
       throw FormatError(
         file: file, subject: prefix.isEmpty ? "document" : "key \(prefix.dropLast())",
         problem: .malformed(found: json.kind), expected: "an object",
         remedy: "use the file as saved by transformers")
     }
+    self.members = members
+  }
+
+  init(bytes: [UInt8], name: String) throws(FormatError) {
+    try self.init(file: name, json: parseJSON(bytes, file: name))
   }
 
   init(path: String) throws(FormatError) {
-    let bytes = try readFile(path, bytesMax: 16 << 20)
-    try self.init(file: path, json: parseJSON(bytes, file: path))
+    try self.init(bytes: readFile(path, bytesMax: 16 << 20), name: path)
   }
 
-  func failure(_ key: String, _ problem: FormatError.Problem, expected: String) -> FormatError {
+  func failure(
+    _ key: String, _ problem: FormatError.Problem, expected: String,
+    remedy: String = "correct the key, or use a model that this version supports"
+  ) -> FormatError {
     FormatError(
       file: file, subject: "key \(prefix)\(key)", problem: problem, expected: expected,
-      remedy: "correct the key, or use a model that this version supports")
+      remedy: remedy)
   }
 
   /// The value; nil when it is absent or null.
-  func value(_ key: String) -> JSONValue? { json[key] }
+  func value(_ key: String) -> JSONValue? { JSONValue.object(members)[key] }
+
+  /// Whether the key is null, as opposed to absent.
+  func isNull(_ key: String) -> Bool { JSONValue.object(members).member(key) == .null }
 
   func object(_ key: String) throws(FormatError) -> ConfigObject? {
     guard let value = value(key) else { return nil }
@@ -43,8 +52,7 @@ struct ConfigObject {
 
   /// The object of that name; if there is none, an empty one, so that every key has its default.
   func objectOrEmpty(_ key: String) throws(FormatError) -> ConfigObject {
-    try ConfigObject(
-      file: file, prefix: prefix + key + ".", json: value(key) ?? .object([]))
+    try ConfigObject(file: file, prefix: prefix + key + ".", json: value(key) ?? .object([]))
   }
 
   /// An integer within `allowed`; by default a size: 1…2³⁰.
@@ -159,6 +167,7 @@ struct ConfigObject {
 extension JSONValue {
   static func int(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(value)) }
   static func integers(_ values: [Int]) -> JSONValue { .array(values.map(int)) }
+  static func numbers(_ values: [Double]) -> JSONValue { .array(values.map(number)) }
   static func token(_ id: Int32?) -> JSONValue { id.map(int) ?? .null }
 }
 

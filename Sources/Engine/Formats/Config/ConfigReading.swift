@@ -23,7 +23,7 @@ extension ModelConfig {
 
   /// Reads the bytes of a `config.json`; errors show `name` as the file.
   public init(json bytes: [UInt8], name: String) throws(FormatError) {
-    self = try modelConfig(ConfigObject(file: name, json: parseJSON(bytes, file: name)))
+    self = try modelConfig(ConfigObject(bytes: bytes, name: name))
   }
 }
 
@@ -37,13 +37,11 @@ private func checkUnquantized(_ config: ConfigObject) throws(FormatError) {
         method = "bitsandbytes"
       }
       if let name = settings["quant_method"] ?? settings["quant_algo"] { method = name.kind }
-      var error = object.failure(
+      throw object.failure(
         key, .unsupported(found: "weights quantized with \(method)"),
-        expected: "weights in f32, f16 or bf16")
-      error.remedy =
-        "use the unquantized model or a GGUF file of it, or serve this one as a teacher through "
-        + "an `endpoint:`; if the weights have been dequantized, remove the key"
-      throw error
+        expected: "weights in f32, f16 or bf16",
+        remedy: "use the unquantized model or a GGUF file of it, or serve this one as a teacher "
+          + "through an `endpoint:`; if the weights have been dequantized, remove the key")
     }
   }
 }
@@ -75,11 +73,10 @@ private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelCon
       return .vision(try family.read(config.objectOrEmpty("vision_config")))
     }
   }
-  var error = config.failure("model_type", .unsupported(found: "\"\(type)\""), expected: supported)
-  error.remedy =
-    "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
-    + "run and fine-tune it; see docs/endpoints.md"
-  throw error
+  throw config.failure(
+    "model_type", .unsupported(found: "\"\(type)\""), expected: supported,
+    remedy: "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
+      + "run and fine-tune it; see docs/endpoints.md")
 }
 
 /// The sizes that a model may have, in config.json and in GGUF. Within them, no count of its
@@ -92,13 +89,6 @@ enum SizeLimits {
   static let headSize = 1...4_096
   static let ropeBase = 1.0...1e12
   static let mergeSide = 1...16
-}
-
-/// Reads the config of any standalone encoder, by its `model_type`.
-func visionConfig(
-  _ config: ConfigObject, default fallback: VisionFamily
-) throws(FormatError) -> VisionConfig {
-  try config.modelType(among: VisionFamily.all, \.modelType, default: fallback).read(config)
 }
 
 /// Reads the keys that most towers have.

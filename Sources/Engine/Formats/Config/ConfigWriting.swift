@@ -24,6 +24,7 @@ extension ModelConfig {
 }
 
 private func decoderMembers(_ decoder: DecoderConfig) -> ConfigMembers {
+  let ends = decoder.endTokens.map(JSONValue.int)
   let members: ConfigMembers = [
     ("model_type", .string(decoder.architecture.name)),
     ("vocab_size", .int(decoder.vocabularySize)),
@@ -38,11 +39,7 @@ private func decoderMembers(_ decoder: DecoderConfig) -> ConfigMembers {
     ("rope_scaling", rope(decoder)),
     ("tie_word_embeddings", .bool(decoder.tiedEmbedding)),
     ("bos_token_id", .token(decoder.beginToken)),
-    (
-      "eos_token_id",
-      decoder.endTokens.count > 1
-        ? .array(decoder.endTokens.map { .integer(Int64($0)) }) : .token(decoder.endTokens.first)
-    ),
+    ("eos_token_id", ends.count > 1 ? .array(ends) : ends.first ?? .null),
     ("pad_token_id", .token(decoder.padToken)),
     (decoder.architecture.activationKey, .string(decoder.traits.gate.rawValue)),
   ]
@@ -66,32 +63,28 @@ extension DecoderConfig {
 
 private func rope(_ decoder: DecoderConfig) -> JSONValue {
   let scaling = ropeScaling(decoder)
-  guard let sections = decoder.ropeSections else { return scaling }
-  var members = [("rope_type", JSONValue.string("default"))]
-  if case .object(let own) = scaling { members = own.map { ($0.name, $0.value) } }
-  return .members(
-    members + [("mrope_section", .integers(sections)), ("mrope_interleaved", .bool(true))])
+  guard let sections = decoder.ropeSections else { return scaling.map(JSONValue.members) ?? .null }
+  let axes: ConfigMembers = [
+    ("mrope_section", .integers(sections)), ("mrope_interleaved", .bool(true)),
+  ]
+  return .members((scaling ?? [("rope_type", "default")]) + axes)
 }
 
-private func ropeScaling(_ decoder: DecoderConfig) -> JSONValue {
+private func ropeScaling(_ decoder: DecoderConfig) -> ConfigMembers? {
   switch decoder.ropeScaling {
-  case .none: .null
-  case .linear(let factor):
-    .members([("rope_type", .string("linear")), ("factor", .number(factor))])
+  case .none: nil
+  case .linear(let factor): [("rope_type", "linear"), ("factor", .number(factor))]
   case .llama3(let factor, let low, let high, let original):
-    .members([
-      ("rope_type", .string("llama3")), ("factor", .number(factor)),
-      ("low_freq_factor", .number(low)), ("high_freq_factor", .number(high)),
-      ("original_max_position_embeddings", .int(original)),
-    ])
+    [
+      ("rope_type", "llama3"), ("factor", .number(factor)), ("low_freq_factor", .number(low)),
+      ("high_freq_factor", .number(high)), ("original_max_position_embeddings", .int(original)),
+    ]
   case .divisors(let divisors):
-    .members([
-      ("rope_type", .string("longrope")), ("factor", .number(1)),
-      ("attention_factor", .number(1)),
-      ("long_factor", .array(divisors.map { .number($0) })),
-      ("short_factor", .array(divisors.map { .number($0) })),
+    [
+      ("rope_type", "longrope"), ("factor", .number(1)), ("attention_factor", .number(1)),
+      ("long_factor", .numbers(divisors)), ("short_factor", .numbers(divisors)),
       ("original_max_position_embeddings", .int(decoder.contextLength)),
-    ])
+    ]
   }
 }
 

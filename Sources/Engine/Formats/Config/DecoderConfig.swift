@@ -34,14 +34,6 @@ public struct DecoderTraits: Hashable, Sendable {
   public var gate = GateActivation.silu
 }
 
-/// Which two elements of a head are rotated together by rotary embeddings.
-public enum RopeStyle: Hashable, Sendable {
-  /// i with i + headSize / 2, as in Hugging Face's weights.
-  case halfSplit
-  /// 2i with 2i + 1, as in the GGUF weights of Llama.
-  case interleaved
-}
-
 /// Layers with sliding-window attention.
 public struct SlidingWindow: Hashable, Sendable {
   /// The window size in tokens, including the current one.

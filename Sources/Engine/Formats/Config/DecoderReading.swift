@@ -49,7 +49,7 @@ func decoderConfig(
   let layers = try config.integer(
     "num_hidden_layers", default: defaults.layers, in: 1...10_000)
   func token(_ key: String, _ fallback: Int32?) throws(FormatError) -> Int32? {
-    config.json.member(key) == .null ? nil : try config.token(key) ?? fallback
+    config.isNull(key) ? nil : try config.token(key) ?? fallback
   }
   var decoder = DecoderConfig(
     architecture: architecture,
@@ -65,7 +65,7 @@ func decoderConfig(
     queryKeyValueBias: false,
     tiedEmbedding: try config.bool("tie_word_embeddings", default: defaults.tied),
     beginToken: try token("bos_token_id", defaults.begin),
-    endTokens: config.json.member("eos_token_id") == .null
+    endTokens: config.isNull("eos_token_id")
       ? [] : try config.tokens("eos_token_id") ?? defaults.ends,
     padToken: try token("pad_token_id", defaults.pad))
   try architecture.read(config, &decoder)
@@ -81,7 +81,7 @@ extension DecoderConfig {
 
 /// The window of `sliding_window` in these layers; nil without layers, or if the key is null.
 func slidingWindow(_ config: ConfigObject, layers: [Int]) throws(FormatError) -> SlidingWindow? {
-  if layers.isEmpty || config.json.member("sliding_window") == .null { return nil }
+  if layers.isEmpty || config.isNull("sliding_window") { return nil }
   return SlidingWindow(size: try config.integer("sliding_window", default: 4096), layers: layers)
 }
 

@@ -21,10 +21,10 @@ public struct GenerationConfig: Hashable, Sendable {
   /// Reads `generation_config.json`, if the folder has one.
   public init(folder: String) throws(FormatError) {
     let path = folder + "/generation_config.json"
-    guard isThere(path), case .object(let all) = try ConfigObject(path: path).json,
-      all.contains(where: { !(Self.tokenKeys + Self.originKeys).contains($0.name) })
-    else { return }
-    members = all
+    let all = isThere(path) ? try ConfigObject(path: path).members : []
+    if all.contains(where: { !(Self.tokenKeys + Self.originKeys).contains($0.name) }) {
+      members = all
+    }
   }
 
   public init(_ file: GGUFFile) {

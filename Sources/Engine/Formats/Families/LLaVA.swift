@@ -45,16 +45,15 @@ private func projectorLayout(_ vlm: VisionLanguageConfig, level: Int) -> Project
 
 private func readLlava(_ config: ConfigObject) throws(FormatError) -> VisionLanguageConfig {
   if config.value("mm_vision_tower") != nil, config.value("text_config") == nil {
-    var error = config.failure(
+    throw config.failure(
       "mm_vision_tower", .unsupported(found: "a checkpoint for LLaVA's own code"),
-      expected: "one for transformers, with text_config")
-    error.remedy = "use its conversion, such as those of llava-hf on the Hub"
-    throw error
+      expected: "one for transformers, with text_config",
+      remedy: "use its conversion, such as those of llava-hf on the Hub")
   }
   let text = try textConfig(config, default: .llama)
   var vision = defaultTower
   if let object = try config.object("vision_config") {
-    vision = try visionConfig(object, default: .clip)
+    vision = try object.modelType(among: VisionFamily.all, \.modelType, default: .clip).read(object)
   }
   let selection: FeatureSelection = try config.word(
     "vision_feature_select_strategy", default: .patches, "default or full")

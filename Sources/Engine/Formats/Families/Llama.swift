@@ -18,7 +18,7 @@ extension DecoderArchitecture {
 }
 
 /// Mistral's files are Llama's, and are read as such: llama.cpp computes no sliding window.
-private let llamaGGUF = GGUFArchitecture(name: "llama", ropeStyle: .interleaved)
+private let llamaGGUF = GGUFArchitecture(name: "llama", interleavesRope: true)
 
 private func readLlama(_ config: ConfigObject, _ decoder: inout DecoderConfig) throws(FormatError) {
   try decoder.readAttentionBias(config)

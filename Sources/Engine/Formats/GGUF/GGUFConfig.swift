@@ -2,8 +2,9 @@
 public struct GGUFArchitecture: Sendable {
   /// `general.architecture`, which is also the prefix of the other keys.
   public let name: String
-  /// The row order of the query and key weights in the file.
-  public var ropeStyle = RopeStyle.halfSplit
+  /// The file orders the query and key weights so that RoPE rotates elements 2i and 2i + 1 of a
+  /// head, not i and i + headSize / 2 as in Hugging Face's weights.
+  public var interleavesRope = false
   /// The default of `rope.freq_base`.
   var ropeBase = 10_000.0
   /// Reads its own keys, after those that all decoders have.

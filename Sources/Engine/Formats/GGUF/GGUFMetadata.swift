@@ -72,11 +72,12 @@ extension Tokenizer {
     ]
     // GGUF has three keys for end-of-text tokens; the last ones are those of the chat template.
     let ends = text.endTokens.reversed().filter { $0 != endToken }
-    let roles = [
-      "bos": beginToken, "padding": padToken, "unknown": roles.unknown.flatMap { vocabulary[$0] },
+    let unknown = roles["unk_token"].flatMap { vocabulary[$0] }
+    let named = [
+      "bos": beginToken, "padding": padToken, "unknown": unknown,
       "eos": endToken ?? ends.first, "eot": ends.first, "eom": ends.dropFirst().first,
     ]
-    for (role, id) in roles { own["\(role)_token_id"] = id.map(GGUFValue.int) }
+    for (role, id) in named { own["\(role)_token_id"] = id.map(GGUFValue.int) }
     let merges = model.pairs.map { [name(of: $0.left) ?? "", name(of: $0.right) ?? ""] }
     if isByteLevel, let rule = ggufSplitters.first(where: { $0.value == splitters }) {
       (own["model"], own["pre"]) = (.string("gpt2"), .string(rule.key))
@@ -98,10 +99,9 @@ extension Tokenizer {
   private enum GGUFTokenType: Int64 { case normal = 1, unknown, control, userDefined, unused, byte }
 
   private func ggufTypes(_ ids: Range<Int32>) -> [GGUFTokenType] {
-    let others = Set(added.tokens.map(\.id))
-    return ids.map { id in
+    ids.map { id in
       guard let text = name(of: id) else { return .unused }
-      if others.contains(id) { return added.special.contains(id) ? .control : .userDefined }
+      if added.ids.contains(id) { return added.special.contains(id) ? .control : .userDefined }
       return !isByteLevel && text.hasPrefix("<0x") && text.count == 6 ? .byte : .normal
     }
   }

@@ -1,6 +1,6 @@
 extension GGUFFile {
   /// The tensors with Hugging Face's names and row order, so that all other code sees only one kind
-  /// of weights: their RoPE is `.halfSplit`, whatever the file has.
+  /// of weights: their RoPE is never interleaved.
   ///
   /// - Throws: `FormatError` if the file has a tensor that the architecture does not have.
   public func huggingFaceTensors() throws(FormatError) -> TensorStore {
@@ -15,7 +15,7 @@ extension GGUFFile {
       }
       var entry = try tensors.entry(name)
       if config.traits.normsAddOne && name.hasSuffix("norm.weight") { entry.added = 1 }
-      if isQueryOrKey && config.architecture.gguf.ropeStyle == .interleaved {
+      if isQueryOrKey && config.architecture.gguf.interleavesRope {
         // A bias has one element per row, so a block of several elements cannot be reordered.
         let isWhole = entry.shape.count > 1 || entry.encoding.elementsPerBlock == 1
         guard let rows = entry.shape.first, rows % config.headSize == 0, isWhole else {

@@ -16,57 +16,37 @@ extension GGUFFile {
       }
     }
     let added = try addedTokens(texts)
-    let stages: Stages
+    var tokenizer: Tokenizer
     switch try string("tokenizer.ggml.model") {
-    case "gpt2": stages = try byteLevelStages(vocabulary, added)
-    case "llama": stages = try sentencePieceStages(vocabulary, added)
+    case "gpt2": tokenizer = try byteLevel(vocabulary, added)
+    case "llama": tokenizer = try sentencePiece(vocabulary, added)
     case let other:
       throw failure(
         "tokenizer.ggml.model", .unsupported(found: "\"\(other)\""), expected: "gpt2 or llama")
     }
-    func name(_ role: String) throws(FormatError) -> String? {
-      let key = "tokenizer.ggml.\(role)_token_id"
-      guard let id = try token(key) else { return nil }
+    for (role, name) in zip(Tokenizer.usualRoles, ["bos", "eos", "unknown", "padding"]) {
+      let key = "tokenizer.ggml.\(name)_token_id"
+      guard let id = try token(key) else { continue }
       guard let text = vocabulary.text(id) else {
         throw failure(key, .malformed(found: "\(id)"), expected: "an id in the vocabulary")
       }
-      return text
+      tokenizer.roles[role] = text
     }
-    let roles = Tokenizer.Roles(
-      begin: try name("bos"), end: try name("eos"), unknown: try name("unknown"),
-      pad: try name("padding"))
-    var prefix: [Int32] = []
-    if try bool("tokenizer.ggml.add_bos_token", default: !stages.isByteLevel) {
-      prefix = roles.begin.flatMap { vocabulary[$0] }.map { [$0] } ?? []
+    if try bool("tokenizer.ggml.add_bos_token", default: !tokenizer.isByteLevel) {
+      tokenizer.prefixTokens = tokenizer.beginToken.map { [$0] } ?? []
     }
-    var suffix: [Int32] = []
     if try bool("tokenizer.ggml.add_eos_token", default: false) {
-      suffix = roles.end.flatMap { vocabulary[$0] }.map { [$0] } ?? []
+      tokenizer.suffixTokens = tokenizer.endToken.map { [$0] } ?? []
     }
-    var template: String?
     if metadata["tokenizer.chat_template"] != nil {
-      template = try string("tokenizer.chat_template")
+      tokenizer.chatTemplate = try string("tokenizer.chat_template")
     }
-    return Tokenizer(
-      vocabulary: vocabulary, added: added, normalizers: stages.normalizers,
-      splitters: stages.splitters, isByteLevel: stages.isByteLevel,
-      model: .bytePair(stages.model), decoders: stages.decoders, roles: roles,
-      prefixTokens: prefix, suffixTokens: suffix, chatTemplate: template)
-  }
-
-  private struct Stages {
-    var normalizers: [Normalizer]
-    var splitters: [Splitter]
-    var isByteLevel: Bool
-    var model: BytePairModel
-    var decoders: [TokenDecoder]
+    return tokenizer
   }
 
   /// Special tokens (type 3) and user-defined tokens (type 4).
   private func addedTokens(_ texts: [String]) throws(FormatError) -> AddedTokens {
-    guard let value = metadata["tokenizer.ggml.token_type"] else {
-      return AddedTokens([]) { $0 }
-    }
+    guard let value = metadata["tokenizer.ggml.token_type"] else { return AddedTokens([]) }
     guard case .integers(let types) = value, types.count == texts.count else {
       throw unexpected("tokenizer.ggml.token_type", expected: "one type per token")
     }
@@ -74,43 +54,42 @@ extension GGUFFile {
       types[id] == 3 || types[id] == 4
         ? AddedToken(id: Int32(id), content: texts[id], isSpecial: types[id] == 3) : nil
     }
-    return AddedTokens(added) { $0 }
+    return AddedTokens(added)
   }
 
-  private func byteLevelStages(
+  private func byteLevel(
     _ vocabulary: Vocabulary, _ added: AddedTokens
-  ) throws(FormatError) -> Stages {
+  ) throws(FormatError) -> Tokenizer {
     let key = "tokenizer.ggml.pre"
     let rule = try string(key)
     guard let splitters = ggufSplitters[rule] else {
       throw failure(
         key, .unsupported(found: "\"\(rule)\""), expected: "gpt-2, smollm, qwen2 or llama-bpe")
     }
-    let normalizers: [Normalizer] = rule == "qwen2" ? [.nfc] : []
     let options = BytePairModel.Options(ignoresMerges: rule == "llama-bpe")
     guard case .strings(let written) = metadata["tokenizer.ggml.merges"] else {
       throw failure("tokenizer.ggml.merges", .missing, expected: "strings")
     }
-    var merges = MergeList()
-    for (rank, text) in written.enumerated() {
-      guard let (left, right) = spacedSides(text), merges.append(left, right, vocabulary) else {
+    let merges = try written.enumerated().map { rank, text throws(FormatError) in
+      guard let merge = vocabulary.merge(spaced: text) else {
         throw failure(
           "tokenizer.ggml.merges[\(rank)]", .malformed(found: "\"\(text)\""),
           expected: "a merge whose two tokens and result are in the vocabulary")
       }
+      return merge
     }
-    return Stages(
-      normalizers: normalizers, splitters: splitters, isByteLevel: true,
-      model: BytePairModel(vocabulary, merges, options: options, forbidden: added.special),
-      decoders: [.byteLevel])
+    let model = BytePairModel(vocabulary, merges, options: options, forbidden: added.special)
+    return Tokenizer(
+      vocabulary: vocabulary, added: added, normalizers: rule == "qwen2" ? [.nfc] : [],
+      splitters: splitters, isByteLevel: true, model: .bytePair(model), decoders: [.byteLevel])
   }
 
   /// SentencePiece's BPE merges the neighbours whose common token has the highest score. The
   /// equivalent list of merges has every way to split a token into two tokens, ranked by score.
   /// - Source: transformers, `convert_slow_tokenizer.generate_merges`.
-  private func sentencePieceStages(
+  private func sentencePiece(
     _ vocabulary: Vocabulary, _ added: AddedTokens
-  ) throws(FormatError) -> Stages {
+  ) throws(FormatError) -> Tokenizer {
     let key = "tokenizer.ggml.scores"
     guard case .floats(let scores) = metadata[key], scores.count == vocabulary.texts.count,
       scores.allSatisfy(\.isFinite)
@@ -120,14 +99,14 @@ extension GGUFFile {
     let addsSpace = try bool("tokenizer.ggml.add_space_prefix", default: true)
     let unknown = try token("tokenizer.ggml.unknown_token_id").flatMap { vocabulary.text($0) }
     let merges = scoredMerges(vocabulary, scores, added.special)
-    return Stages(
+    let options = BytePairModel.Options(
+      unknown: unknown, fusesUnknown: true, fallsBackToBytes: true)
+    return Tokenizer(
+      vocabulary: vocabulary, added: added,
       normalizers: (addsSpace ? [.prepend("▁")] : []) + [.replace(" ", with: "▁")],
       splitters: [], isByteLevel: false,
-      model: BytePairModel(
-        vocabulary, merges,
-        options: BytePairModel.Options(
-          unknown: unknown, fusesUnknown: true, fallsBackToBytes: true),
-        forbidden: added.special),
+      model: .bytePair(
+        BytePairModel(vocabulary, merges, options: options, forbidden: added.special)),
       decoders: [.replace("▁", with: " "), .byteFallback, .fuse]
         + (addsSpace ? [.strip(" ", start: 1, stop: 0)] : []))
   }
@@ -141,17 +120,10 @@ let ggufSplitters: [String: [Splitter]] = [
 
 private func scoredMerges(
   _ vocabulary: Vocabulary, _ scores: [Double], _ special: Set<Int32>
-) -> MergeList {
-  struct Scored {
-    var pair: BytePairModel.Pair
-    var result: Int32
-    var score: Double
-    var leftCount: Int
-    var rightCount: Int
-  }
+) -> [BytePairModel.Merge] {
   // A token of n characters can be split in n − 1 places; longer tokens than this are not words.
   let scalarsMax = 256
-  var scored: [Scored] = []
+  var scored: [(merge: BytePairModel.Merge, priority: (Double, Int, Int))] = []
   for (id, text) in vocabulary.texts.enumerated() {
     guard let text, !special.contains(Int32(id)) else { continue }
     let scalars = text.unicodeScalars
@@ -160,13 +132,10 @@ private func scoredMerges(
       guard let left = vocabulary[String(scalars[..<cut])], !special.contains(left),
         let right = vocabulary[String(scalars[cut...])], !special.contains(right)
       else { continue }
-      scored.append(
-        Scored(
-          pair: BytePairModel.Pair(left: left, right: right), result: Int32(id),
-          score: scores[id], leftCount: leftCount, rightCount: scalars.count - leftCount))
+      let merge = BytePairModel.Merge(pair: .init(left: left, right: right), result: Int32(id))
+      scored.append((merge, (scores[id], leftCount, scalars.count - leftCount)))
     }
   }
   // Ties keep the order of the vocabulary.
-  scored.sort { ($0.score, $0.leftCount, $0.rightCount) > ($1.score, $1.leftCount, $1.rightCount) }
-  return MergeList(pairs: scored.map(\.pair), results: scored.map(\.result))
+  return scored.sorted { $0.priority > $1.priority }.map { $0.merge }
 }

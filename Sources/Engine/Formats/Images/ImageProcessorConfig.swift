@@ -17,7 +17,7 @@ extension ImageProcessor {
 
   /// Reads the bytes of a preprocessor_config.json; errors show `name` as the file.
   public init(json bytes: [UInt8], name: String) throws(FormatError) {
-    try self.init(ConfigObject(file: name, json: parseJSON(bytes, file: name)))
+    try self.init(ConfigObject(bytes: bytes, name: name))
   }
 
   private init(_ config: ConfigObject) throws(FormatError) {

@@ -52,8 +52,7 @@ public struct AdapterConfig: Sendable {
     usesDoRA = try config.bool("use_dora", default: false)
     usesRSLoRA = try config.bool("use_rslora", default: false)
     alpha = try config.number("lora_alpha", default: 8, in: Self.alphaRange)
-    guard case .object(let members) = try config.objectOrEmpty("alpha_pattern").json else { return }
-    for (order, member) in members.enumerated().reversed() {
+    for (order, member) in try config.objectOrEmpty("alpha_pattern").members.enumerated().reversed() {
       // The keys are regular expressions; those that only spell a name are supported.
       let name = member.name.replacing("\\.", with: ".")
       guard !name.utf8.contains(where: "\\$*+?()[]{}|".utf8.contains),
@@ -69,12 +68,12 @@ public struct AdapterConfig: Sendable {
 
   /// PEFT keeps adding variants of LoRA, so any unknown option that is enabled is rejected.
   private static func checkOptions(_ config: ConfigObject) throws(FormatError) {
-    guard config.value("peft_type") == .string("LORA"), case .object(let members) = config.json
-    else {
+    guard config.value("peft_type") == .string("LORA") else {
       throw config.unsupportedOption(
         "peft_type", config.value("peft_type").kind, expected: "\"LORA\"")
     }
-    for member in members where member.value.isEnabled && !supportedKeys.contains(member.name) {
+    for member in config.members
+    where member.value.isEnabled && !supportedKeys.contains(member.name) {
       throw config.unsupportedOption(
         member.name, member.value.kind, expected: "LoRA, rsLoRA or DoRA without this option")
     }
@@ -128,9 +127,9 @@ extension ConfigObject {
   fileprivate func unsupportedOption(_ key: String, _ found: String, expected: String)
     -> FormatError
   {
-    var error = failure(key, .unsupported(found: found), expected: expected)
-    error.remedy = "merge the adapter into its model (PEFT's `merge_and_unload`) and use the result"
-    return error
+    failure(
+      key, .unsupported(found: found), expected: expected,
+      remedy: "merge the adapter into its model (PEFT's `merge_and_unload`) and use the result")
   }
 }
 

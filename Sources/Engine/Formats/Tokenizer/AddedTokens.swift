@@ -25,32 +25,26 @@ struct AddedTokens: Sendable {
   let special: Set<Int32>
   /// The texts of normalised tokens, by id: they are decoded in their normalised form.
   let normalizedTexts: [Int32: String]
-  private let matchers: [(token: AddedToken, scalars: [Unicode.Scalar])]
-  private let firsts: [Unicode.Scalar: [Int]]
+  /// By their first character; the longest first, so that the first match is the right one.
+  private let matchers: [Unicode.Scalar: [(token: AddedToken, scalars: [Unicode.Scalar])]]
 
-  init(_ tokens: [AddedToken], normalize: ([Unicode.Scalar]) -> [Unicode.Scalar]) {
+  init(_ tokens: [AddedToken], normalizers: [Normalizer] = []) {
     self.tokens = tokens
     ids = Set(tokens.map(\.id))
     special = Set(tokens.filter(\.isSpecial).map(\.id))
-    var matchers: [(token: AddedToken, scalars: [Unicode.Scalar])] = []
+    var all: [(token: AddedToken, scalars: [Unicode.Scalar])] = []
     var normalizedTexts: [Int32: String] = [:]
     for token in tokens {
       var scalars = Array(token.content.unicodeScalars)
       if token.isNormalized {
-        scalars = normalize(scalars)
+        scalars = normalizers.reduce(scalars) { $1.apply($0) }
         normalizedTexts[token.id] = string(scalars)
       }
-      matchers.append((token, scalars))
+      if !scalars.isEmpty { all.append((token, scalars)) }
     }
     self.normalizedTexts = normalizedTexts
-    // Longest first, so that the first match is the right one.
-    matchers.sort { ($0.scalars.count, $1.token.id) > ($1.scalars.count, $0.token.id) }
-    self.matchers = matchers
-    var firsts: [Unicode.Scalar: [Int]] = [:]
-    for (index, matcher) in matchers.enumerated() {
-      if let first = matcher.scalars.first { firsts[first, default: []].append(index) }
-    }
-    self.firsts = firsts
+    all.sort { ($0.scalars.count, $1.token.id) > ($1.scalars.count, $0.token.id) }
+    matchers = Dictionary(grouping: all) { $0.scalars[0] }
   }
 
   /// - Parameter parsesSpecialTokens: if false, special tokens are treated as plain text.
@@ -61,12 +55,14 @@ struct AddedTokens: Sendable {
     var done = 0
     var index = 0
     while index < text.count {
-      guard let found = match(text, index, normalized) else {
+      let found = matchers[text[index]]?.first {
+        $0.token.isNormalized == normalized && text[index...].starts(with: $0.scalars)
+      }
+      guard let (token, scalars) = found else {
         index += 1
         continue
       }
-      let (token, length) = found
-      let match = index..<index + length
+      let match = index..<index + scalars.count
       index = match.upperBound
       if token.isSpecial && !parsesSpecialTokens || token.isSingleWord && !isWord(text, match) {
         continue
@@ -84,18 +80,6 @@ struct AddedTokens: Sendable {
     }
     if done < text.count { segments.append(.text(Array(text[done...]))) }
     return segments
-  }
-
-  private func match(
-    _ text: [Unicode.Scalar], _ index: Int, _ normalized: Bool
-  ) -> (AddedToken, Int)? {
-    for candidate in firsts[text[index]] ?? [] {
-      let (token, scalars) = matchers[candidate]
-      if token.isNormalized == normalized && text[index...].starts(with: scalars) {
-        return (token, scalars.count)
-      }
-    }
-    return nil
   }
 }
 

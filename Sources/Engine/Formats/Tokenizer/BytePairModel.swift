@@ -15,20 +15,20 @@ struct BytePairModel: Sendable {
     var ignoresMerges = false
   }
 
-  /// A merge, as the ids of its two sides; its rank is its position in the list.
   struct Pair: Hashable, Sendable {
     var left: Int32
     var right: Int32
   }
 
-  private struct Merge {
-    var rank: Int32
+  /// Two tokens and the one that they become; its rank is its position in the list of merges.
+  struct Merge {
+    var pair: Pair
     var result: Int32
   }
 
   let options: Options
   let pairs: [Pair]
-  private let merges: [Pair: Merge]
+  private let merges: [Pair: (rank: Int32, result: Int32)]
   private let unknown: Int32?
   private let bytes: [Int32?]
   private let scalars: [UInt32: Int32]
@@ -37,14 +37,12 @@ struct BytePairModel: Sendable {
 
   /// - Parameter forbidden: special tokens; their merges are dropped, so plain text never becomes
   ///   one.
-  init(_ vocabulary: Vocabulary, _ list: MergeList, options: Options, forbidden: Set<Int32>) {
-    precondition(list.pairs.count == list.results.count, "a result for every pair")
+  init(_ vocabulary: Vocabulary, _ list: [Merge], options: Options, forbidden: Set<Int32>) {
     self.options = options
-    pairs = list.pairs
-    var merges: [Pair: Merge] = [:]
-    merges.reserveCapacity(list.pairs.count)
-    for (rank, pair) in list.pairs.enumerated() where !forbidden.contains(list.results[rank]) {
-      merges[pair] = Merge(rank: Int32(rank), result: list.results[rank])
+    pairs = list.map(\.pair)
+    var merges = [Pair: (rank: Int32, result: Int32)](minimumCapacity: list.count)
+    for (rank, merge) in list.enumerated() where !forbidden.contains(merge.result) {
+      merges[merge.pair] = (Int32(rank), merge.result)
     }
     self.merges = merges
     unknown = options.unknown.flatMap { vocabulary[$0] }
@@ -120,8 +118,7 @@ struct BytePairModel: Sendable {
       let pair = Pair(left: symbols[position], right: symbols[next[position]])
       guard let merge = merges[pair] else { return }
       candidates.insert(
-        Candidate(
-          rank: merge.rank, position: Int32(position), pair: pair, result: merge.result))
+        Candidate(rank: merge.rank, position: Int32(position), pair: pair, result: merge.result))
     }
 
     for position in symbols.indices { offer(position) }
@@ -139,6 +136,20 @@ struct BytePairModel: Sendable {
       offer(position)
     }
     return symbols.filter { $0 >= 0 }
+  }
+}
+
+extension Vocabulary {
+  /// Nil if one of the two tokens or their result is not in the vocabulary.
+  func merge(_ left: String, _ right: String) -> BytePairModel.Merge? {
+    guard let a = self[left], let b = self[right], let ab = self[left + right] else { return nil }
+    return .init(pair: .init(left: a, right: b), result: ab)
+  }
+
+  /// The same for a merge written as `"a b"`.
+  func merge(spaced text: String) -> BytePairModel.Merge? {
+    let sides = text.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
+    return sides.count == 2 ? merge(String(Substring(sides[0])), String(Substring(sides[1]))) : nil
   }
 }
 

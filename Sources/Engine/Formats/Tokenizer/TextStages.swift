@@ -84,13 +84,8 @@ private func runs(
     let current = membership(scalar)
     switch current {
     case .dropped: break
-    case .alone: pieces.append([scalar])
-    case .together:
-      if current == last {
-        pieces[pieces.count - 1].append(scalar)
-      } else {
-        pieces.append([scalar])
-      }
+    case .together where current == last: pieces[pieces.count - 1].append(scalar)
+    case .alone, .together: pieces.append([scalar])
     }
     last = current
   }

@@ -6,15 +6,8 @@ public struct Tokenizer: Sendable {
     case wordLevel(unknown: String, id: Int32)
   }
 
-  /// The texts of tokens with a special role.
-  struct Roles: Hashable, Sendable {
-    var begin: String?
-    var end: String?
-    var unknown: String?
-    var pad: String?
-    /// Those that a processor of `transformers` asks for, such as `boi_token`.
-    var others: [String: String] = [:]
-  }
+  /// The keys in tokenizer_config.json of the roles that all tokenizers know.
+  static let usualRoles = ["bos_token", "eos_token", "unk_token", "pad_token"]
 
   let vocabulary: Vocabulary
   let added: AddedTokens
@@ -25,10 +18,11 @@ public struct Tokenizer: Sendable {
   let model: Model
   /// Nil: tokens are joined with spaces.
   let decoders: [TokenDecoder]?
-  let roles: Roles
+  /// The tokens of `usualRoles`, and of those that a processor asks for, such as `boi_token`.
+  var roles: [String: String] = [:]
   /// Tokens that the model expects before and after a text, like Llama's beginning-of-text token.
-  public let prefixTokens: [Int32]
-  public let suffixTokens: [Int32]
+  public internal(set) var prefixTokens: [Int32] = []
+  public internal(set) var suffixTokens: [Int32] = []
   /// The Jinja template that came with the tokenizer.
   public var chatTemplate: String?
 
@@ -43,9 +37,9 @@ public struct Tokenizer: Sendable {
     return 1 + (last ?? -1)
   }
 
-  public var beginToken: Int32? { roles.begin.flatMap { vocabulary[$0] } }
-  public var endToken: Int32? { roles.end.flatMap { vocabulary[$0] } }
-  public var padToken: Int32? { roles.pad.flatMap { vocabulary[$0] } }
+  public var beginToken: Int32? { roles["bos_token"].flatMap { vocabulary[$0] } }
+  public var endToken: Int32? { roles["eos_token"].flatMap { vocabulary[$0] } }
+  public var padToken: Int32? { roles["pad_token"].flatMap { vocabulary[$0] } }
 
   /// The id of a special token or another added token, like `<|im_end|>`; nil for any other text.
   public func specialToken(_ name: String) -> Int32? {
@@ -82,7 +76,7 @@ public struct Tokenizer: Sendable {
       ($0.isSpecial || $0.content.hasPrefix("<")) && text.utf8.contains($0.content.utf8)
     }
     for index in specialTokens.indices { specialTokens[index].isNormalized = false }
-    return AddedTokens(specialTokens) { $0 }
+    return AddedTokens(specialTokens)
       .segments(Array(text.unicodeScalars), normalized: false, parsesSpecialTokens: true).map {
         switch $0 {
         case .text(let scalars): (string(scalars), false)

@@ -11,34 +11,28 @@ extension Tokenizer {
 
   /// The bytes of tokenizer.json; equal tokenizers give equal bytes.
   public func encoded() -> [UInt8] {
-    JSONValue.members([
-      ("version", .string("1.0")), ("truncation", .null), ("padding", .null),
-      ("added_tokens", .array(added.tokens.sorted { $0.id < $1.id }.map(json))),
-      ("normalizer", sequence(normalizers.map(json), "normalizers")),
-      ("pre_tokenizer", sequence(preTokenizers(), "pretokenizers")),
-      ("post_processor", postProcessor()),
-      ("decoder", decoders.map { sequence($0.map(json), "decoders") } ?? .null),
-      ("model", modelJSON()),
-    ]).encoded(indented: true)
+    let document: JSONValue = [
+      "version": "1.0", "truncation": .null, "padding": .null,
+      "added_tokens": .array(added.tokens.sorted { $0.id < $1.id }.map(json)),
+      "normalizer": sequence(normalizers.map(json), "normalizers"),
+      "pre_tokenizer": sequence(preTokenizers(), "pretokenizers"),
+      "post_processor": postProcessor(),
+      "decoder": sequence(decoders?.map(json) ?? [], "decoders"), "model": modelJSON(),
+    ]
+    return document.encoded(indented: true)
   }
 
   private func encodedConfig() -> [UInt8] {
-    var members: [(String, JSONValue)] = [
-      ("tokenizer_class", .string("PreTrainedTokenizerFast")),
+    var members: ConfigMembers = [
+      ("tokenizer_class", "PreTrainedTokenizerFast"),
       ("clean_up_tokenization_spaces", .bool(false)),
     ]
-    let named = [
-      ("bos_token", roles.begin), ("eos_token", roles.end), ("unk_token", roles.unknown),
-      ("pad_token", roles.pad),
-    ]
-    for (key, value) in named {
-      if let value { members.append((key, .string(value))) }
+    var others = roles.mapValues(JSONValue.string)
+    for role in Self.usualRoles {
+      if let text = others.removeValue(forKey: role) { members.append((role, text)) }
     }
-    if !roles.others.isEmpty {
-      let others = roles.others.sorted { $0.key < $1.key }.map {
-        ($0.key, JSONValue.string($0.value))
-      }
-      members.append(("extra_special_tokens", .members(others)))
+    if !others.isEmpty {
+      members.append(("extra_special_tokens", .members(others.sorted { $0.key < $1.key })))
     }
     return JSONValue.members(members).encoded(indented: true)
   }
@@ -58,22 +52,21 @@ extension Tokenizer {
     if prefixTokens.isEmpty && suffixTokens.isEmpty { return .null }
     func part(_ name: String, _ type: Int64) -> [JSONValue] {
       func piece(_ kind: String, _ id: String) -> JSONValue {
-        .members([(kind, .members([("id", .string(id)), ("type_id", .integer(type))]))])
+        [kind: ["id": .string(id), "type_id": .integer(type)]]
       }
       func special(_ id: Int32) -> JSONValue { piece("SpecialToken", vocabulary.text(id) ?? "") }
       return prefixTokens.map(special) + [piece("Sequence", name)] + suffixTokens.map(special)
     }
     let used = Set(prefixTokens + suffixTokens).sorted().map { id -> (String, JSONValue) in
-      let text = JSONValue.string(vocabulary.text(id) ?? "")
+      let text = vocabulary.text(id) ?? ""
       return (
-        vocabulary.text(id) ?? "",
-        .members([("id", text), ("ids", .array([.int(id)])), ("tokens", .array([text]))])
+        text, ["id": .string(text), "ids": .array([.int(id)]), "tokens": .array([.string(text)])]
       )
     }
-    return .members([
-      ("type", .string("TemplateProcessing")), ("single", .array(part("A", 0))),
-      ("pair", .array(part("A", 0) + part("B", 1))), ("special_tokens", .members(used)),
-    ])
+    return [
+      "type": "TemplateProcessing", "single": .array(part("A", 0)),
+      "pair": .array(part("A", 0) + part("B", 1)), "special_tokens": .members(used),
+    ]
   }
 
   private func modelJSON() -> JSONValue {
@@ -82,95 +75,78 @@ extension Tokenizer {
     }
     switch model {
     case .wordLevel(let unknown, _):
-      return .members([
-        ("type", .string("WordLevel")), ("vocab", .object(entries)),
-        ("unk_token", .string(unknown)),
-      ])
+      return ["type": "WordLevel", "vocab": .object(entries), "unk_token": .string(unknown)]
     case .bytePair(let model):
       let merges = model.pairs.map { pair in
-        JSONValue.array(
-          [pair.left, pair.right].map { .string(vocabulary.text($0) ?? "") })
+        JSONValue.array([pair.left, pair.right].map { .string(vocabulary.text($0) ?? "") })
       }
-      return .members([
-        ("type", .string("BPE")), ("dropout", .null),
-        ("unk_token", model.options.unknown.map { .string($0) } ?? .null),
-        ("continuing_subword_prefix", .null), ("end_of_word_suffix", .null),
-        ("fuse_unk", .bool(model.options.fusesUnknown)),
-        ("byte_fallback", .bool(model.options.fallsBackToBytes)),
-        ("ignore_merges", .bool(model.options.ignoresMerges)),
-        ("vocab", .object(entries)), ("merges", .array(merges)),
-      ])
+      return [
+        "type": "BPE", "dropout": .null,
+        "unk_token": model.options.unknown.map(JSONValue.string) ?? .null,
+        "continuing_subword_prefix": .null, "end_of_word_suffix": .null,
+        "fuse_unk": .bool(model.options.fusesUnknown),
+        "byte_fallback": .bool(model.options.fallsBackToBytes),
+        "ignore_merges": .bool(model.options.ignoresMerges),
+        "vocab": .object(entries), "merges": .array(merges),
+      ]
     }
   }
 }
 
 /// One stage as itself, several as a `Sequence`, none as null.
 private func sequence(_ stages: [JSONValue], _ listKey: String) -> JSONValue {
-  switch stages.count {
-  case 0: .null
-  case 1: stages[0]
-  default: .members([("type", .string("Sequence")), (listKey, .array(stages))])
-  }
+  stages.count > 1 ? ["type": "Sequence", listKey: .array(stages)] : stages.first ?? .null
 }
 
 private func json(_ token: AddedToken) -> JSONValue {
-  .members([
-    ("id", .integer(Int64(token.id))), ("content", .string(token.content)),
-    ("single_word", .bool(token.isSingleWord)), ("lstrip", .bool(token.stripsLeft)),
-    ("rstrip", .bool(token.stripsRight)), ("normalized", .bool(token.isNormalized)),
-    ("special", .bool(token.isSpecial)),
-  ])
+  [
+    "id": .int(token.id), "content": .string(token.content),
+    "single_word": .bool(token.isSingleWord), "lstrip": .bool(token.stripsLeft),
+    "rstrip": .bool(token.stripsRight), "normalized": .bool(token.isNormalized),
+    "special": .bool(token.isSpecial),
+  ]
 }
 
 private func byteLevel(addsSpace: Bool, usesRegex: Bool) -> JSONValue {
-  .members([
-    ("type", .string("ByteLevel")), ("add_prefix_space", .bool(addsSpace)),
-    ("trim_offsets", .bool(true)), ("use_regex", .bool(usesRegex)),
-  ])
+  [
+    "type": "ByteLevel", "add_prefix_space": .bool(addsSpace), "trim_offsets": .bool(true),
+    "use_regex": .bool(usesRegex),
+  ]
 }
 
 private func replacement(_ pattern: String, _ content: String) -> JSONValue {
-  .members([
-    ("type", .string("Replace")), ("pattern", .members([("String", .string(pattern))])),
-    ("content", .string(content)),
-  ])
+  ["type": "Replace", "pattern": ["String": .string(pattern)], "content": .string(content)]
+}
+
+private func split(_ pattern: JSONValue, _ behavior: JSONValue) -> JSONValue {
+  ["type": "Split", "pattern": pattern, "behavior": behavior, "invert": .bool(false)]
 }
 
 private func json(_ normalizer: Normalizer) -> JSONValue {
   switch normalizer {
-  case .nfc: .members([("type", .string("NFC"))])
-  case .prepend(let text): .members([("type", .string("Prepend")), ("prepend", .string(text))])
+  case .nfc: ["type": "NFC"]
+  case .prepend(let text): ["type": "Prepend", "prepend": .string(text)]
   case .replace(let pattern, let content): replacement(pattern, content)
   }
 }
 
 private func metaspace(_ mark: Unicode.Scalar, _ scheme: PrependScheme, _ splits: Bool) -> JSONValue
 {
-  .members([
-    ("type", .string("Metaspace")), ("replacement", .string(String(mark))),
-    ("prepend_scheme", .string(scheme.rawValue)), ("split", .bool(splits)),
-  ])
+  [
+    "type": "Metaspace", "replacement": .string(String(mark)),
+    "prepend_scheme": .string(scheme.rawValue), "split": .bool(splits),
+  ]
 }
 
 private func json(_ splitter: Splitter) -> JSONValue {
   switch splitter {
-  case .pattern(let pattern):
-    .members([
-      ("type", .string("Split")), ("pattern", .members([("Regex", .string(pattern.regex))])),
-      ("behavior", .string("Isolated")), ("invert", .bool(false)),
-    ])
-  case .digits(let individual):
-    .members([("type", .string("Digits")), ("individual_digits", .bool(individual))])
-  case .behind(let text):
-    .members([
-      ("type", .string("Split")), ("pattern", .members([("String", .string(text))])),
-      ("behavior", .string("MergedWithPrevious")), ("invert", .bool(false)),
-    ])
-  case .whitespaceSplit: .members([("type", .string("WhitespaceSplit"))])
-  case .whitespace: .members([("type", .string("Whitespace"))])
+  case .pattern(let pattern): split(["Regex": .string(pattern.regex)], "Isolated")
+  case .digits(let individual): ["type": "Digits", "individual_digits": .bool(individual)]
+  case .behind(let text): split(["String": .string(text)], "MergedWithPrevious")
+  case .whitespaceSplit: ["type": "WhitespaceSplit"]
+  case .whitespace: ["type": "Whitespace"]
   case .metaspace(let mark, let scheme, let splits): metaspace(mark, scheme, splits)
-  case .prefixSpace:
-    preconditionFailure("a prefix space is part of ByteLevel and written with it")
+  case .prefixSpace: preconditionFailure("a prefix space is part of ByteLevel and written with it")
   }
 }
 
@@ -178,13 +154,10 @@ private func json(_ decoder: TokenDecoder) -> JSONValue {
   switch decoder {
   case .byteLevel: byteLevel(addsSpace: true, usesRegex: true)
   case .replace(let pattern, let content): replacement(pattern, content)
-  case .byteFallback: .members([("type", .string("ByteFallback"))])
-  case .fuse: .members([("type", .string("Fuse"))])
+  case .byteFallback: ["type": "ByteFallback"]
+  case .fuse: ["type": "Fuse"]
   case .strip(let scalar, let start, let stop):
-    .members([
-      ("type", .string("Strip")), ("content", .string(String(scalar))),
-      ("start", .integer(Int64(start))), ("stop", .integer(Int64(stop))),
-    ])
+    ["type": "Strip", "content": .string(String(scalar)), "start": .int(start), "stop": .int(stop)]
   case .metaspace(let mark, let scheme): metaspace(mark, scheme, true)
   }
 }

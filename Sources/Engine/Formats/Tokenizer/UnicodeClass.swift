@@ -34,13 +34,7 @@ enum UnicodeClass: UInt8 {
     case .uppercaseLetter, .lowercaseLetter, .titlecaseLetter, .modifierLetter, .otherLetter:
       .letter
     case .decimalNumber, .letterNumber, .otherNumber: .number
-    case .nonspacingMark, .spacingMark, .enclosingMark, .connectorPunctuation, .dashPunctuation,
-      .openPunctuation, .closePunctuation, .initialPunctuation, .finalPunctuation,
-      .otherPunctuation, .mathSymbol, .currencySymbol, .modifierSymbol, .otherSymbol,
-      .spaceSeparator, .lineSeparator, .paragraphSeparator, .control, .format, .surrogate,
-      .privateUse, .unassigned:
-      .other
-    @unknown default: .other
+    default: .other
     }
   }
 }

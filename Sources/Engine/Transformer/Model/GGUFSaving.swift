@@ -88,10 +88,7 @@ struct TensorList {
 
   mutating func add(_ decoder: DecoderTensors<GGUFTensor>, _ config: DecoderConfig) {
     let plus: Float = config.traits.normsAddOne ? 1 : 0
-    let (size, isInterleaved) = (
-      config.headSize, config.architecture.gguf.ropeStyle == .interleaved
-    )
-    /// See `RopeStyle`.
+    let (size, isInterleaved) = (config.headSize, config.architecture.gguf.interleavesRope)
     func rotated(_ row: Int) -> Int {
       let (pair, half) = (row % size).quotientAndRemainder(dividingBy: 2)
       return isInterleaved ? row - row % size + half * size / 2 + pair : row
