@@ -10,7 +10,7 @@ func readFile(_ path: String, bytesMax: Int) throws(FormatError) -> [UInt8] {
       problem: .overLimit(found: UInt64(file.count), limit: UInt64(bytesMax)),
       expected: "at most \(bytesMax) bytes", remedy: "check that this is the right file")
   }
-  return file.withBytes(0..<file.count) { bytes in (0..<bytes.count).map { bytes[$0] } }
+  return file.bytes(0..<file.count)
 }
 
 /// Whether the path exists, even as a broken link. So a file that exists but cannot be read leads

@@ -8,11 +8,10 @@ import Glibc
 ///
 /// Safe to use: the pointer is private, and every view of it is checked against `count`.
 @safe final class MappedFile: Sendable {
-  private enum Owner { case mapping, allocation }
-
   let path: String
   let count: Int
-  private let owner: Owner
+  /// False for bytes in memory.
+  private let isMapped: Bool
   // Written once in `init`, only read until `deinit`: safe to share between threads.
   private nonisolated(unsafe) let base: UnsafeMutableRawPointer?
 
@@ -30,7 +29,7 @@ import Glibc
     }
     self.path = path
     count = Int(status.st_size)
-    owner = .mapping
+    isMapped = true
     if count == 0 {
       unsafe base = nil
       return
@@ -45,12 +44,9 @@ import Glibc
 
   /// Git LFS leaves a few lines of text in place of a file that it has not fetched.
   private func checkNoPointer() throws(FormatError) {
-    let mark = Array("version https://git-lfs".utf8)
-    guard count >= mark.count, count < 1024 else { return }
-    let isPointer = withBytes(0..<mark.count) { bytes in
-      mark.indices.allSatisfy { bytes[$0] == mark[$0] }
+    guard count < 1024, bytes(0..<count).starts(with: "version https://git-lfs".utf8) else {
+      return
     }
-    guard isPointer else { return }
     throw FormatError(
       file: path, subject: "file",
       problem: .unsupported(found: "a Git LFS pointer of \(count) bytes"),
@@ -61,7 +57,7 @@ import Glibc
   init(bytes: [UInt8], name: String) {
     path = name
     count = bytes.count
-    owner = .allocation
+    isMapped = false
     if bytes.isEmpty {
       unsafe base = nil
       return
@@ -73,10 +69,7 @@ import Glibc
 
   deinit {
     guard let base = unsafe base else { return }
-    switch owner {
-    case .mapping: unsafe munmap(base, count)
-    case .allocation: unsafe base.deallocate()
-    }
+    if isMapped { unsafe munmap(base, count) } else { unsafe base.deallocate() }
   }
 
   /// Passes a view of `range` to `body`.
@@ -94,11 +87,21 @@ import Glibc
 }
 
 extension MappedFile {
+  /// A copy of `range`, which is as for `withBytes`.
+  func bytes(_ range: Range<Int>) -> [UInt8] {
+    withBytes(range) { bytes in bytes.indices.map { bytes[$0] } }
+  }
+
+  /// The little-endian number in `range`, which is as for `withBytes`.
+  func number(_ range: Range<Int>) -> UInt64 {
+    withBytes(range) { bytes in bytes.indices.reversed().reduce(0) { $0 << 8 | UInt64(bytes[$1]) } }
+  }
+
   /// Removes the whole pages of `range` from memory; reading them again loads them from the file.
   /// - Precondition: as for `withBytes`.
   func release(_ range: Range<Int>) {
     precondition(range.lowerBound >= 0 && range.upperBound <= count, "range out of bounds")
-    guard case .mapping = owner, let base = unsafe base else { return }
+    guard isMapped, let base = unsafe base else { return }
     let page = sysconf(Int32(_SC_PAGESIZE))
     let first = (range.lowerBound + page - 1) / page * page
     let end = range.upperBound / page * page

@@ -69,7 +69,6 @@ struct GGUFTests {
   @Test("has metadata of every type parsed")
   func metadata() throws {
     let file = try GGUFFile(path: fixture("quantised.gguf"))
-    #expect(file.version == 3)
     #expect(file.metadata["general.architecture"] == .string("llama"))
     #expect(file.metadata["test.unsigned"] == .integer(4_000_000_000))
     #expect(file.metadata["test.signed"] == .integer(-5))

@@ -9,7 +9,6 @@ public struct GGUFFile: Sendable {
   public let path: String
   /// All files of the model.
   public let files: [String]
-  public let version: Int
   public let metadata: [String: GGUFValue]
   /// The tensors with the names and the row order of the file. Shapes are reversed into row-major
   /// order, (out, in), because GGUF lists the fastest dimension first.
@@ -21,19 +20,19 @@ public struct GGUFFile: Sendable {
   }
 
   init(_ file: MappedFile) throws(FormatError) {
-    var reader = GGUFReader(file)
-    let magic = try reader.number(UInt32.self, "magic")
+    var reader = GGUFReader(file: file)
+    let magic = try reader.number(bytes: 4, "magic")
     guard magic == 0x4655_4747 else {
       throw reader.failure(
         "magic", .malformed(found: "0x\(String(magic, radix: 16))"), expected: "GGUF")
     }
-    let version = try reader.number(UInt32.self, "version")
+    let version = try reader.number(bytes: 4, "version")
     guard version == 2 || version == 3 else {
       throw reader.failure(
         "version", .unsupported(found: "\(version)"), expected: "2 or 3, little-endian")
     }
-    let tensorCount = try reader.number(UInt64.self, "number of tensors")
-    let keyCount = try reader.number(UInt64.self, "number of keys")
+    let tensorCount = try reader.number(bytes: 8, "number of tensors")
+    let keyCount = try reader.number(bytes: 8, "number of keys")
     for (count, subject) in [(tensorCount, "number of tensors"), (keyCount, "number of keys")] {
       guard count <= Self.itemsMax else {
         throw reader.failure(
@@ -51,14 +50,13 @@ public struct GGUFFile: Sendable {
     }
     path = file.path
     files = [path]
-    self.version = Int(version)
     self.metadata = metadata
     tensors = try readTensors(&reader, count: tensorCount, metadata)
   }
 
   /// - Precondition: there is a first part.
   init(joining parts: [GGUFFile]) throws(FormatError) {
-    (path, version, metadata) = (parts[0].path, parts[0].version, parts[0].metadata)
+    (path, metadata) = (parts[0].path, parts[0].metadata)
     files = parts.map(\.path)
     var entries: [String: TensorStore.Entry] = [:]
     for part in parts {
@@ -91,21 +89,21 @@ private func readTensors(
   for index in 0..<count {
     let name = try reader.string("name of tensor \(index)")
     let subject = "tensor \(name)"
-    let dimensions = try reader.number(UInt32.self, subject)
+    let dimensions = try reader.number(bytes: 4, subject)
     guard dimensions <= 8 else {
       throw reader.failure(
         subject, .malformed(found: "\(dimensions) dimensions"), expected: "at most 8")
     }
     var shape: [Int] = []
     for _ in 0..<dimensions {
-      shape.insert(Int(truncatingIfNeeded: try reader.number(UInt64.self, subject)), at: 0)
+      shape.insert(Int(truncatingIfNeeded: try reader.number(bytes: 8, subject)), at: 0)
     }
-    let type = try reader.number(UInt32.self, subject)
+    let type = try reader.number(bytes: 4, subject)
     guard let encoding = ggmlEncoding(type) else {
       throw reader.failure(
         subject, .unsupported(found: "ggml type \(type)"), expected: "a known ggml type")
     }
-    headers.append((name, shape, encoding, try reader.number(UInt64.self, subject)))
+    headers.append((name, shape, encoding, try reader.number(bytes: 8, subject)))
   }
   let dataStart = (reader.position + alignment - 1) / alignment * alignment
   var entries: [String: TensorStore.Entry] = [:]
@@ -141,27 +139,19 @@ private func readTensors(
 }
 
 /// The encoding of a ggml type number; nil for numbers that ggml does not define.
-private func ggmlEncoding(_ type: UInt32) -> TensorEncoding? {
-  switch type {
-  case 0: .f32
-  case 1: .f16
-  case 2: .q40
-  case 3: .q41
-  case 6: .q50
-  case 7: .q51
-  case 8: .q80
-  case 12: .q4K
-  case 13: .q5K
-  case 14: .q6K
-  case 30: .bf16
-  default:
-    otherTypes[type].map { .other($0.name, bytesPerBlock: $0.bytes, elementsPerBlock: $0.elements) }
-  }
+private func ggmlEncoding(_ type: UInt64) -> TensorEncoding? {
+  guard let (name, bytes, elements) = otherTypes[type] else { return decodedTypes[type] }
+  return .other(name, bytesPerBlock: bytes, elementsPerBlock: elements)
 }
+
+private let decodedTypes: [UInt64: TensorEncoding] = [
+  0: .f32, 1: .f16, 2: .q40, 3: .q41, 6: .q50, 7: .q51, 8: .q80, 12: .q4K, 13: .q5K, 14: .q6K,
+  30: .bf16,
+]
 
 /// Types that are recognised, but not decoded: name, bytes and elements of a block.
 /// - Source: gguf-py, `GGML_QUANT_SIZES`.
-private let otherTypes: [UInt32: (name: String, bytes: Int, elements: Int)] = [
+private let otherTypes: [UInt64: (name: String, bytes: Int, elements: Int)] = [
   9: ("Q8_1", 40, 32), 10: ("Q2_K", 84, 256), 11: ("Q3_K", 110, 256), 15: ("Q8_K", 292, 256),
   16: ("IQ2_XXS", 66, 256), 17: ("IQ2_XS", 74, 256), 18: ("IQ3_XXS", 98, 256),
   19: ("IQ1_S", 50, 256), 20: ("IQ4_NL", 18, 32), 21: ("IQ3_S", 110, 256),

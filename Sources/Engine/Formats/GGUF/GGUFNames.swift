@@ -7,7 +7,7 @@ extension GGUFFile {
     let config = try decoderConfig()
     var entries: [String: TensorStore.Entry] = [:]
     for name in tensors.names where name != Self.ropeDivisors {
-      guard let (newName, isQueryOrKey) = huggingFaceName(name, config.traits) else {
+      guard let newName = huggingFaceName(name, config.traits) else {
         throw FormatError(
           file: path, subject: "tensor \(name)", problem: .unsupported(found: "this tensor"),
           expected: "the tensors of \(config.architecture)",
@@ -15,6 +15,7 @@ extension GGUFFile {
       }
       var entry = try tensors.entry(name)
       if config.traits.normsAddOne && name.hasSuffix("norm.weight") { entry.added = 1 }
+      let isQueryOrKey = name.contains(".attn_q.") || name.contains(".attn_k.")
       if isQueryOrKey && config.architecture.gguf.interleavesRope {
         // A bias has one element per row, so a block of several elements cannot be reordered.
         let isWhole = entry.shape.count > 1 || entry.encoding.elementsPerBlock == 1
@@ -24,7 +25,7 @@ extension GGUFFile {
             expected: "a multiple of \(config.headSize) rows of whole blocks",
             remedy: "convert the model again")
         }
-        entry.rowOrder = .pairsToHalves(headSize: config.headSize)
+        entry.interleavedHeadSize = config.headSize
       }
       entries[newName] = entry
     }
@@ -33,22 +34,15 @@ extension GGUFFile {
 }
 
 /// - Source: gguf-py, `TensorNameMap`.
-private func huggingFaceName(
-  _ name: String, _ traits: DecoderTraits
-) -> (name: String, isQueryOrKey: Bool)? {
-  switch name {
-  case "token_embd.weight": return ("model.embed_tokens.weight", false)
-  case "output_norm.weight": return ("model.norm.weight", false)
-  case "output.weight": return ("lm_head.weight", false)
-  default: break
-  }
+private func huggingFaceName(_ name: String, _ traits: DecoderTraits) -> String? {
+  if name == "token_embd.weight" { return "model.embed_tokens.weight" }
+  if name == "output_norm.weight" { return "model.norm.weight" }
+  if name == "output.weight" { return "lm_head.weight" }
   let parts = name.split(separator: ".", omittingEmptySubsequences: false)
   guard parts.count == 4, parts[0] == "blk", let layer = Int(parts[1]), layer >= 0,
     parts[3] == "weight" || parts[3] == "bias", let module = module(String(parts[2]), traits)
   else { return nil }
-  return (
-    "model.layers.\(layer).\(module).\(parts[3])", parts[2] == "attn_q" || parts[2] == "attn_k"
-  )
+  return "model.layers.\(layer).\(module).\(parts[3])"
 }
 
 private func module(_ name: String, _ traits: DecoderTraits) -> String? {

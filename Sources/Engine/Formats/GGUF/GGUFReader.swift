@@ -4,8 +4,6 @@ struct GGUFReader {
   let file: MappedFile
   var position = 0
 
-  init(_ file: MappedFile) { self.file = file }
-
   func failure(
     _ subject: String, _ problem: FormatError.Problem, expected: String
   ) -> FormatError {
@@ -28,26 +26,20 @@ struct GGUFReader {
     }
   }
 
-  /// A little-endian integer of the size of `type`.
-  mutating func number<T: FixedWidthInteger & UnsignedInteger>(
-    _ type: T.Type, _ subject: @autoclosure () -> String
-  ) throws(FormatError) -> T {
-    let width = T.bitWidth / 8
-    try require(1, of: UInt64(width), subject())
-    let value = file.withBytes(position..<position + width) { bytes in
-      (0..<width).reduce(T(0)) { $0 | T(bytes[$1]) << T(8 * $1) }
-    }
-    position += width
-    return value
+  /// An unsigned little-endian integer.
+  mutating func number(
+    bytes: Int, _ subject: @autoclosure () -> String
+  ) throws(FormatError) -> UInt64 {
+    try require(1, of: UInt64(bytes), subject())
+    position += bytes
+    return file.number(position - bytes..<position)
   }
 
   mutating func string(_ subject: @autoclosure () -> String) throws(FormatError) -> String {
-    let length = try number(UInt64.self, subject())
+    let length = try number(bytes: 8, subject())
     try require(length, of: 1, subject())
-    let text = file.withBytes(position..<position + Int(length)) { bytes in
-      String(validating: (0..<bytes.count).map { bytes[$0] }, as: UTF8.self)
-    }
-    guard let text else {
+    let bytes = file.bytes(position..<position + Int(length))
+    guard let text = String(validating: bytes, as: UTF8.self) else {
       throw failure(
         subject(), .malformed(found: "invalid UTF-8 at byte \(position)"),
         expected: "a UTF-8 string")
@@ -58,28 +50,35 @@ struct GGUFReader {
 
   mutating func value(of key: String) throws(FormatError) -> GGUFValue {
     let subject = "key \(key)"
-    let type = try number(UInt32.self, subject)
-    guard type == GGUFType.array.rawValue else { return try scalar(type, subject) }
-    let element = try number(UInt32.self, subject)
-    let count = try number(UInt64.self, subject)
-    guard let kind = GGUFType(rawValue: element), kind != .array else {
+    let type = try number(bytes: 4, subject)
+    guard let kind = GGUFType(rawValue: type) else {
+      throw failure(subject, .unsupported(found: "type \(type)"), expected: "a type from 0 to 12")
+    }
+    switch kind {
+    case .string: return .string(try string(subject))
+    case .bool: return .bool(try number(bytes: 1, subject) != 0)
+    case .float32, .float64: return .float(try float(kind, subject))
+    case .uint8, .int8, .uint16, .int16, .uint32, .int32, .uint64, .int64:
+      return .integer(try integer(kind, subject))
+    case .array: return try array(subject)
+    }
+  }
+
+  private mutating func array(_ subject: String) throws(FormatError) -> GGUFValue {
+    let type = try number(bytes: 4, subject)
+    let count = try number(bytes: 8, subject)
+    guard let kind = GGUFType(rawValue: type), kind != .array else {
       throw failure(
-        subject, .unsupported(found: "an array of type \(element)"),
+        subject, .unsupported(found: "an array of type \(type)"),
         expected: "an array of numbers, booleans or strings")
     }
     try require(count, of: UInt64(kind.bytesMin), subject)
-    return try array(kind, count: Int(count), subject)
-  }
-
-  private mutating func array(
-    _ kind: GGUFType, count: Int, _ subject: String
-  ) throws(FormatError) -> GGUFValue {
-    let items = 0..<count
+    let items = 0..<Int(count)
     switch kind {
     case .string:
       return .strings(try items.map { _ throws(FormatError) in try string(subject) })
     case .bool:
-      return .bools(try items.map { _ throws(FormatError) in try number(UInt8.self, subject) != 0 })
+      return .bools(try items.map { _ throws(FormatError) in try number(bytes: 1, subject) != 0 })
     case .float32, .float64:
       return .floats(try items.map { _ throws(FormatError) in try float(kind, subject) })
     case .uint8, .int8, .uint16, .int16, .uint32, .int32, .uint64, .int64:
@@ -88,49 +87,27 @@ struct GGUFReader {
     }
   }
 
-  private mutating func scalar(_ type: UInt32, _ subject: String) throws(FormatError) -> GGUFValue {
-    guard let kind = GGUFType(rawValue: type) else {
-      throw failure(subject, .unsupported(found: "type \(type)"), expected: "a type from 0 to 12")
-    }
-    switch kind {
-    case .string: return .string(try string(subject))
-    case .bool: return .bool(try number(UInt8.self, subject) != 0)
-    case .float32, .float64: return .float(try float(kind, subject))
-    case .uint8, .int8, .uint16, .int16, .uint32, .int32, .uint64, .int64:
-      return .integer(try integer(kind, subject))
-    case .array: preconditionFailure("arrays are read elsewhere")
-    }
-  }
-
   private mutating func float(_ kind: GGUFType, _ subject: String) throws(FormatError) -> Double {
-    kind == .float32
-      ? Double(Float(bitPattern: try number(UInt32.self, subject)))
-      : Double(bitPattern: try number(UInt64.self, subject))
+    let bits = try number(bytes: kind.bytesMin, subject)
+    return kind == .float32 ? Double(Float(bitPattern: UInt32(bits))) : Double(bitPattern: bits)
   }
 
   private mutating func integer(_ kind: GGUFType, _ subject: String) throws(FormatError) -> Int64 {
-    switch kind {
-    case .uint8: return Int64(try number(UInt8.self, subject))
-    case .int8: return Int64(Int8(bitPattern: try number(UInt8.self, subject)))
-    case .uint16: return Int64(try number(UInt16.self, subject))
-    case .int16: return Int64(Int16(bitPattern: try number(UInt16.self, subject)))
-    case .uint32: return Int64(try number(UInt32.self, subject))
-    case .int32: return Int64(Int32(bitPattern: try number(UInt32.self, subject)))
-    case .int64: return Int64(bitPattern: try number(UInt64.self, subject))
-    case .uint64:
-      let value = try number(UInt64.self, subject)
-      guard let signed = Int64(exactly: value) else {
-        throw failure(subject, .unsupported(found: "\(value)"), expected: "at most 63 bits")
-      }
-      return signed
-    case .float32, .float64, .bool, .string, .array:
-      preconditionFailure("not an integer type")
+    let bits = try number(bytes: kind.bytesMin, subject)
+    if [.int8, .int16, .int32, .int64].contains(kind) {
+      // Shifting back extends the sign.
+      let unused = 64 - 8 * kind.bytesMin
+      return Int64(bitPattern: bits << unused) >> unused
     }
+    guard let value = Int64(exactly: bits) else {
+      throw failure(subject, .unsupported(found: "\(bits)"), expected: "at most 63 bits")
+    }
+    return value
   }
 }
 
 /// The types of metadata values, as numbered in the file.
-enum GGUFType: UInt32 {
+enum GGUFType: UInt64 {
   case uint8, int8, uint16, int16, uint32, int32, float32, bool, string, array
   case uint64, int64, float64
 

@@ -18,15 +18,6 @@ extension TensorEncoding {
 }
 
 extension QuantizedRow {
-  /// Reads a stored row.
-  init(
-    _ format: QuantizationFormat, columns: Int, reading bytes: Span<UInt8>,
-    _ encoding: TensorEncoding
-  ) {
-    self.init(format, columns: columns)
-    read(bytes, encoding)
-  }
-
   /// Reads stored blocks.
   /// - Precondition: `bytes` are the whole blocks of one row, which has as many columns as `codes`.
   mutating func read(_ bytes: Span<UInt8>, _ encoding: TensorEncoding) {

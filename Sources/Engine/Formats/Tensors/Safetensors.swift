@@ -91,9 +91,7 @@ private func safetensorsEntries(
     throw failure(
       "header length", .truncated(needsBytes: 8, hasBytes: UInt64(file.count)), "8 bytes")
   }
-  let length = file.withBytes(0..<8) { bytes in
-    (0..<8).reduce(UInt64(0)) { $0 | UInt64(bytes[$1]) << UInt64(8 * $1) }
-  }
+  let length = file.number(0..<8)
   guard length <= UInt64(TensorStore.headerBytesMax) else {
     throw failure(
       "header", .overLimit(found: length, limit: UInt64(TensorStore.headerBytesMax)),
@@ -105,9 +103,7 @@ private func safetensorsEntries(
       "header", .truncated(needsBytes: UInt64(dataStart), hasBytes: UInt64(file.count)),
       "the whole header")
   }
-  let header = try file.withBytes(8..<dataStart) { bytes throws(FormatError) in
-    try parseJSON(bytes.indices.map { bytes[$0] }, file: file.path)
-  }
+  let header = try parseJSON(file.bytes(8..<dataStart), file: file.path)
   guard case .object(let members) = header else {
     throw failure("header", .malformed(found: header.kind), "an object")
   }
@@ -115,10 +111,12 @@ private func safetensorsEntries(
   var entries: [String: TensorStore.Entry] = [:]
   for member in members where member.name != "__metadata__" {
     let subject = "tensor \(member.name)"
-    guard case .string(let dtype) = member.value["dtype"], let encoding = encodings[dtype] else {
+    guard case .string(let dtype) = member.value["dtype"],
+      let encoding = safetensorsEncodings[dtype]
+    else {
       throw failure(
         subject, .malformed(found: "dtype \(member.value["dtype"].kind)"),
-        "one of \(encodings.keys.sorted().joined(separator: " "))")
+        "one of \(safetensorsEncodings.keys.sorted().joined(separator: " "))")
     }
     guard let shape = integers(member.value["shape"]), shape.count <= 8,
       let size = storedSize(of: shape, encoding)
@@ -179,15 +177,12 @@ private func checkNoHoles(
 
 private func integers(_ value: JSONValue?) -> [Int]? {
   guard case .array(let values) = value else { return nil }
-  var result: [Int] = []
-  for value in values {
-    guard case .integer(let integer) = value else { return nil }
-    result.append(Int(integer))
-  }
-  return result
+  let integers = values.compactMap { if case .integer(let value) = $0 { Int(value) } else { nil } }
+  return integers.count == values.count ? integers : nil
 }
 
-private let encodings: [String: TensorEncoding] = {
+/// By their `dtype`.
+let safetensorsEncodings: [String: TensorEncoding] = {
   var table: [String: TensorEncoding] = ["F32": .f32, "F16": .f16, "BF16": .bf16]
   let others = [
     ("BOOL", 1), ("U8", 1), ("I8", 1), ("F8_E5M2", 1), ("F8_E4M3", 1), ("I16", 2), ("U16", 2),

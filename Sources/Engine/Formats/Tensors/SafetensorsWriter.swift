@@ -40,10 +40,13 @@ public func writeSafetensors(
   var offset = 0
   for tensor in ordered {
     let end = offset + tensor.shape.reduce(1, *) * encoding(tensor).bytesPerBlock
-    let entry = JSONValue.members([
-      ("dtype", .string(encoding(tensor).safetensorsName)), ("shape", .integers(tensor.shape)),
-      ("data_offsets", .integers([offset, end])),
-    ])
+    guard let dtype = safetensorsEncodings.first(where: { $1 == encoding(tensor) })?.key else {
+      preconditionFailure("\(precision) is not written to safetensors files")
+    }
+    let entry: JSONValue = [
+      "dtype": .string(dtype), "shape": .integers(tensor.shape),
+      "data_offsets": .integers([offset, end]),
+    ]
     members.append((tensor.name, entry))
     offset = end
   }
@@ -93,16 +96,6 @@ extension TensorEncoding {
     // Halfway between the largest f16 number and the next power of two.
     guard value.magnitude >= 65_520, value.isFinite else { return false }
     return self == .f16 || self == .bf16 && bfloat16(value.magnitude) == 0x7F80
-  }
-
-  fileprivate var safetensorsName: String {
-    switch self {
-    case .f32: "F32"
-    case .f16: "F16"
-    case .bf16: "BF16"
-    case .q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K, .other:
-      preconditionFailure("\(self) is not written to safetensors files")
-    }
   }
 }
 

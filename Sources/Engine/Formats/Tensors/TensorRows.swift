@@ -5,14 +5,9 @@ public import ModelTypes
 /// For tables of which few rows are needed at a time: unread rows take no memory, and `release`
 /// frees the memory of the others.
 public struct TensorRows: Sendable {
-  private let entry: TensorStore.Entry
-  public let count: Int
-  public let columns: Int
-
-  fileprivate init(_ entry: TensorStore.Entry) {
-    self.entry = entry
-    (count, columns) = (entry.shape[0], entry.shape[1])
-  }
+  fileprivate let entry: TensorStore.Entry
+  public var count: Int { entry.shape[0] }
+  public var columns: Int { entry.shape[1] }
 
   /// - Parameter target: `columns` elements, all overwritten.
   /// - Precondition: `row` is below `count`.
@@ -36,10 +31,9 @@ extension TensorStore {
   public func rows(_ name: String, shape: (rows: Int, columns: Int)) throws(FormatError)
     -> TensorRows
   {
-    let entry = try checked(name, shape: [shape.rows, shape.columns])
-    try checkDecodable(entry, name)
+    let entry = try decodable(name, shape: [shape.rows, shape.columns])
     precondition(entry.added == 0, "\(name) is not a norm")
-    return TensorRows(entry)
+    return TensorRows(entry: entry)
   }
 
   /// Reads the codes of a quantised matrix row by row.
@@ -56,7 +50,9 @@ extension TensorStore {
     }
     guard let columns = shape.last else { return }
     entry.forEachRow { row, bytes in
-      use(row, QuantizedRow(form, columns: columns, reading: bytes, entry.encoding))
+      var codes = QuantizedRow(form, columns: columns)
+      codes.read(bytes, entry.encoding)
+      use(row, codes)
     }
   }
 
@@ -67,10 +63,9 @@ extension TensorStore {
   public func readRows(
     _ name: String, shape: [Int], _ use: (_ row: Int, _ values: [Float]) -> Void
   ) throws(FormatError) {
-    let entry = try checked(name, shape: shape)
+    let entry = try decodable(name, shape: shape)
     guard let columns = shape.last else { return }
     precondition(entry.update == nil || shape.count == 2, "\(name) is not a matrix")
-    try checkDecodable(entry, name)
     var values = [Float](repeating: 0, count: columns)
     entry.forEachRow { row, bytes in
       var span = values.mutableSpan
@@ -91,7 +86,7 @@ extension TensorStore.Entry {
       let place = bytes(ofRow: row, rows: rows)
       file.withBytes(place) { use(row, $0) }
       // Reordered rows are not read in the order of the file, so they are not released here.
-      if rowOrder == .asStored, place.upperBound - kept >= 4 << 20 {
+      if interleavedHeadSize == nil, place.upperBound - kept >= 4 << 20 {
         file.release(kept..<place.upperBound)
         kept = place.upperBound
       }

@@ -9,7 +9,9 @@ public struct TensorStore: Sendable {
     var shape: [Int]
     /// Position of the bytes in the file; their length follows from shape and encoding.
     var bytes: Range<Int>
-    var rowOrder = RowOrder.asStored
+    /// Set for q and k of an architecture that `interleavesRope`. Their rows are returned in
+    /// Hugging Face's order.
+    var interleavedHeadSize: Int?
     /// The writer added this to every value, and reading subtracts it: see `normsAddOne`.
     var added: Float = 0
     /// A PEFT adapter's change, which reading merges in. Only weights stored as floats have one.
@@ -18,7 +20,7 @@ public struct TensorStore: Sendable {
     /// Position of a row in the file; `row` counts in the order in which rows are returned.
     func bytes(ofRow row: Int, rows: Int) -> Range<Int> {
       var stored = row
-      if case .pairsToHalves(let headSize) = rowOrder {
+      if let headSize = interleavedHeadSize {
         let inHead = row % headSize
         stored = row - inHead + 2 * (inHead % (headSize / 2)) + inHead / (headSize / 2)
       }
@@ -26,14 +28,6 @@ public struct TensorStore: Sendable {
       let start = bytes.lowerBound + stored * length
       return start..<start + length
     }
-  }
-
-  /// The order in which the rows of a stored matrix are returned.
-  enum RowOrder: Hashable, Sendable {
-    case asStored
-    /// GGUF stores the q and k rows of Llama so that RoPE rotates neighbours (2i, 2i + 1). They are
-    /// returned in Hugging Face's order, which rotates i with i + headSize / 2 in each head.
-    case pairsToHalves(headSize: Int)
   }
 
   /// The folder or file that it was opened from.
@@ -84,7 +78,25 @@ public struct TensorStore: Sendable {
   public func read(
     _ name: String, shape: [Int], into target: inout MutableSpan<Float>
   ) throws(FormatError) {
-    try decode(try checked(name, shape: shape), name, into: &target)
+    let entry = try decodable(name, shape: shape)
+    precondition(target.count == shape.reduce(1, *), "target has another size than \(name)")
+    if entry.interleavedHeadSize == nil {
+      entry.file.withBytes(entry.bytes) { bytes in
+        dequantize(bytes, entry.encoding, into: &target, at: 0)
+      }
+    } else if !target.isEmpty {
+      let rows = shape[0]
+      let columns = target.count / rows
+      for row in 0..<rows {
+        entry.file.withBytes(entry.bytes(ofRow: row, rows: rows)) { bytes in
+          dequantize(bytes, entry.encoding, into: &target, at: row * columns)
+        }
+      }
+    }
+    if entry.added != 0 {
+      for index in target.indices { target[index] -= entry.added }
+    }
+    entry.update?.apply(to: &target, firstRow: 0)
   }
 
   /// Checks that a tensor is there and has this shape, without reading it.
@@ -119,10 +131,10 @@ public struct TensorStore: Sendable {
 
   /// The whole tensor in f32, row-major.
   public func floats(_ name: String) throws(FormatError) -> [Float] {
-    let entry = try entry(name)
-    var values = [Float](repeating: 0, count: entry.shape.reduce(1, *))
+    let shape = try shape(of: name)
+    var values = [Float](repeating: 0, count: shape.reduce(1, *))
     var span = values.mutableSpan
-    try decode(entry, name, into: &span)
+    try read(name, shape: shape, into: &span)
     return values
   }
 
@@ -153,39 +165,16 @@ public struct TensorStore: Sendable {
     return entry
   }
 
-  func checkDecodable(_ entry: Entry, _ name: String) throws(FormatError) {
+  /// As `checked`, for a tensor that must also have a supported encoding.
+  func decodable(_ name: String, shape: [Int]) throws(FormatError) -> Entry {
+    let entry = try checked(name, shape: shape)
     if case .other(let encoding, _, _) = entry.encoding {
       throw FormatError(
         file: entry.file.path, subject: "tensor \(name)", problem: .unsupported(found: encoding),
         expected: "F32, F16, BF16 or one of Q4_0 Q4_1 Q5_0 Q5_1 Q8_0 Q4_K Q5_K Q6_K",
         remedy: "convert the model to one of these")
     }
-  }
-
-  private func decode(
-    _ entry: Entry, _ name: String, into target: inout MutableSpan<Float>
-  ) throws(FormatError) {
-    precondition(target.count == entry.shape.reduce(1, *), "target has another size than \(name)")
-    try checkDecodable(entry, name)
-    switch entry.rowOrder {
-    case .asStored:
-      entry.file.withBytes(entry.bytes) { bytes in
-        dequantize(bytes, entry.encoding, into: &target, at: 0)
-      }
-    case .pairsToHalves:
-      if target.isEmpty { return }
-      let rows = entry.shape[0]
-      let columns = target.count / rows
-      for row in 0..<rows {
-        entry.file.withBytes(entry.bytes(ofRow: row, rows: rows)) { bytes in
-          dequantize(bytes, entry.encoding, into: &target, at: row * columns)
-        }
-      }
-    }
-    if entry.added != 0 {
-      for index in target.indices { target[index] -= entry.added }
-    }
-    entry.update?.apply(to: &target, firstRow: 0)
+    return entry
   }
 }
 

@@ -5,8 +5,7 @@ extension TensorStore {
   ///   encoding, or contains NaN, an infinity or a number over 2³⁰. Such values come from a
   ///   diverged training run or from corrupt bytes.
   public func checkNumbers(_ name: String, shape: [Int]) throws(FormatError) {
-    let entry = try checked(name, shape: shape)
-    try checkDecodable(entry, name)
+    let entry = try decodable(name, shape: shape)
     defer { entry.file.release(entry.bytes) }
     guard let place = entry.firstNotFinite() else { return }
     throw FormatError(
