@@ -79,11 +79,11 @@ public struct ImageProcessor: Hashable, Sendable {
 
   public var kind: Kind
   public var resize: Resize
-  public var filter: ResampleFilter
+  public var filter = ResampleFilter.bicubic
   /// Nil: no crop. Images that are smaller than the crop get a black border.
   public var crop: Size?
   /// Nil: values stay 0…255.
-  public var rescaleFactor: Double?
+  public var rescaleFactor: Double? = 1.0 / 255
   /// Applied to rescaled values, per channel; nil: no normalisation.
   public var normalization: Normalization?
   /// AnyRes: an image is fitted into the best of these sizes and cut into tiles of the size
@@ -124,17 +124,14 @@ public struct ImageProcessor: Hashable, Sendable {
   }
 
   public init(
-    kind: Kind = .clip, resize: Resize, filter: ResampleFilter = .bicubic, crop: Size?,
-    rescaleFactor: Double? = 1.0 / 255, normalization: Normalization? = .clip,
+    kind: Kind = .clip, resize: Resize, crop: Size?, normalization: Normalization? = .clip,
     resolutions: [Size]? = nil
   ) {
     precondition(resolutions == nil || crop != nil, "a tile has the size of the crop")
     self.resolutions = resolutions
     self.kind = kind
     self.resize = resize
-    self.filter = filter
     self.crop = crop
-    self.rescaleFactor = rescaleFactor
     self.normalization = normalization
   }
 

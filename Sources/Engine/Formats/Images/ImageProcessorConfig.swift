@@ -50,15 +50,12 @@ extension ImageProcessor {
     rescaleFactor =
       try config.bool("do_rescale", default: true)
       ? try config.number("rescale_factor", default: 1.0 / 255, in: 1e-9...1e9) : nil
-    let normalizes = try config.bool("do_normalize", default: true)
-    let usual = kind.normalization
-    normalization =
-      normalizes
-      ? Normalization(
+    if try config.bool("do_normalize", default: true) {
+      let usual = kind.normalization
+      normalization = Normalization(
         mean: try channelValues(config, "image_mean", default: usual.mean, in: -1e6...1e6),
-        deviation: try channelValues(
-          config, "image_std", default: usual.deviation, in: 1e-9...1e6))
-      : nil
+        deviation: try channelValues(config, "image_std", default: usual.deviation, in: 1e-9...1e6))
+    }
     pads = try config.bool("comd_pad", default: false)
     trims = try config.bool("comd_trim", default: false)
     try checkOutput(config)
@@ -72,7 +69,7 @@ extension ImageProcessor {
   /// The bytes of preprocessor_config.json.
   public func encoded() -> [UInt8] {
     func json(_ size: Size) -> JSONValue {
-      .members([("height", .int(size.height)), ("width", .int(size.width))])
+      ["height": .int(size.height), "width": .int(size.width)]
     }
     var members: [(String, JSONValue)] = [
       ("image_processor_type", .string(kind.name)), ("do_convert_rgb", .bool(true)),
@@ -81,20 +78,19 @@ extension ImageProcessor {
     ]
     switch resize {
     case .none: break
-    case .shortestEdge(let edge):
-      members.append(("size", .members([("shortest_edge", .integer(Int64(edge)))])))
+    case .shortestEdge(let edge): members.append(("size", ["shortest_edge": .int(edge)]))
     case .exact(let size): members.append(("size", json(size)))
-    case .longestEdge(let edge): members.append(("size", .members([("longest_edge", .int(edge))])))
+    case .longestEdge(let edge): members.append(("size", ["longest_edge": .int(edge)]))
     case .area(let pixels, let patch, let merge):
-      let size = JSONValue.members([
-        ("shortest_edge", .int(pixels.lowerBound)), ("longest_edge", .int(pixels.upperBound)),
-      ])
+      let size: JSONValue = [
+        "shortest_edge": .int(pixels.lowerBound), "longest_edge": .int(pixels.upperBound),
+      ]
       members += [("size", size), ("patch_size", .int(patch)), ("merge_size", .int(merge))]
     }
     switch tileRule {
     case nil: break
     case .whole(let edge), .covering(let edge):
-      members.append(("max_image_size", .members([("longest_edge", .int(edge))])))
+      members.append(("max_image_size", ["longest_edge": .int(edge)]))
       members.append(("do_image_splitting", .bool(tileRule == .covering(edge: edge))))
     case .closestRatio(let edge, let tiles):
       members += [
@@ -114,8 +110,8 @@ extension ImageProcessor {
     if let rescaleFactor { members.append(("rescale_factor", .number(rescaleFactor))) }
     members.append(("do_normalize", .bool(normalization != nil)))
     if let normalization {
-      members.append(("image_mean", .array(normalization.mean.map { .number($0) })))
-      members.append(("image_std", .array(normalization.deviation.map { .number($0) })))
+      members.append(("image_mean", .numbers(normalization.mean)))
+      members.append(("image_std", .numbers(normalization.deviation)))
     }
     return JSONValue.members(members).encoded(indented: true)
   }

@@ -108,17 +108,14 @@ public struct AdapterConfig: Sendable {
     folder: String, base: String, revision: String?, rank: Int, targets: [String],
     modulesToSave: [String]
   ) throws(FormatError) {
-    let object = JSONValue.members([
-      ("peft_type", .string("LORA")), ("task_type", .string("CAUSAL_LM")),
-      ("base_model_name_or_path", .string(base)),
-      ("revision", revision.map(JSONValue.string) ?? .null),
-      ("inference_mode", .bool(true)), ("r", .int(rank)), ("lora_alpha", .int(rank)),
-      ("target_modules", .array(targets.map(JSONValue.string))),
-      (
-        "modules_to_save",
-        modulesToSave.isEmpty ? .null : .array(modulesToSave.map(JSONValue.string))
-      ),
-    ])
+    let saved = modulesToSave.map(JSONValue.string)
+    let object: JSONValue = [
+      "peft_type": "LORA", "task_type": "CAUSAL_LM", "base_model_name_or_path": .string(base),
+      "revision": revision.map(JSONValue.string) ?? .null, "inference_mode": .bool(true),
+      "r": .int(rank), "lora_alpha": .int(rank),
+      "target_modules": .array(targets.map(JSONValue.string)),
+      "modules_to_save": saved.isEmpty ? .null : .array(saved),
+    ]
     try writeFile(folder + "/" + fileName, object.encoded(indented: true))
   }
 }
