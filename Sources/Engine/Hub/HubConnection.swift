@@ -91,17 +91,14 @@ final class HubConnection: Sendable {
   ///
   /// - Parameter failures: the number of consecutive attempts without progress.
   func wait(after result: Result<HTTPReply, HTTPFailure>, failures: Int, _ trouble: String) {
-    let seconds = Self.delaySeconds(after: try? result.get(), failures: failures)
-    onNotice("\(trouble); retrying in \(seconds) s")
-    usleep(UInt32(pause * seconds / .microseconds(1)))
-  }
-
-  private static func delaySeconds(after reply: HTTPReply?, failures: Int) -> Int {
+    let reply = try? result.get()
     // As in `RateLimit: "api";r=0;t=55`: no requests remain, and the limit resets in 55 s.
     let reset = reply?.rateLimit?.firstMatch(of: /r\s*=\s*0\s*;\s*t\s*=\s*([0-9]+)/)
     let asked = reset.flatMap { Int($0.1) } ?? reply?.retryAfter.flatMap { Int($0) }
     let backoff = 1 << min(max(failures - 1, 0), 3)
-    return asked.map { max(backoff, min($0, waitSecondsMax) + 1) } ?? backoff
+    let seconds = asked.map { max(backoff, min($0, Self.waitSecondsMax) + 1) } ?? backoff
+    onNotice("\(trouble); retrying in \(seconds) s")
+    usleep(UInt32(pause * seconds / .microseconds(1)))
   }
 }
 

@@ -130,7 +130,14 @@ public struct ModelHub: Sendable {
   private func ask(for name: HubName, commit: String, isWhole: Bool, retries: Int) throws
     -> HubSnapshot
   {
-    let all = HubFile.ofOneModel(try listing(of: name, commit: commit, retries: retries), isWhole)
+    var all = try listing(of: name, commit: commit, retries: retries)
+    // A PEFT adapter names its own base model, so the weights beside it are not loaded; nor is an
+    // adapter without its config. Other programs may want either.
+    if !isWhole {
+      let adapter = AdapterConfig.weightsName
+      let isAdapter = Set(all.map(\.path)).isSuperset(of: [AdapterConfig.fileName, adapter])
+      all.removeAll { isAdapter ? $0.isWeights && $0.path != adapter : $0.path.hasPrefix("adapter_") }
+    }
     let hasOneFile = all.contains { $0.path == "model.safetensors" }
     let files = all.filter { file in
       if hasOneFile, file.isWeights || file.path.hasSuffix(".index.json") {
