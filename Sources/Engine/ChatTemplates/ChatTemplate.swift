@@ -206,12 +206,10 @@ private struct PartBuilder {
   }
 
   mutating func append(_ part: PromptPart, trained: Bool = false) {
-    guard case .text(let text) = part else {
-      parts.append(SamplePart(part, trained: trained))
-      return
-    }
-    guard !text.isEmpty else { return }
-    if let last = parts.last, last.trained == trained, case .text(let before) = last.part {
+    if part == .text("") { return }
+    if case .text(let text) = part, let last = parts.last, last.trained == trained,
+      case .text(let before) = last.part
+    {
       parts[parts.count - 1].part = .text(before + text)
     } else {
       parts.append(SamplePart(part, trained: trained))
