@@ -52,7 +52,8 @@ public struct AdapterConfig: Sendable {
     usesDoRA = try config.bool("use_dora", default: false)
     usesRSLoRA = try config.bool("use_rslora", default: false)
     alpha = try config.number("lora_alpha", default: 8, in: Self.alphaRange)
-    for (order, member) in try config.objectOrEmpty("alpha_pattern").members.enumerated().reversed() {
+    for (order, member) in try config.objectOrEmpty("alpha_pattern").members.enumerated().reversed()
+    {
       // The keys are regular expressions; those that only spell a name are supported.
       let name = member.name.replacing("\\.", with: ".")
       guard !name.utf8.contains(where: "\\$*+?()[]{}|".utf8.contains),
