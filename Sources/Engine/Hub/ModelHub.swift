@@ -136,7 +136,9 @@ public struct ModelHub: Sendable {
     if !isWhole {
       let adapter = AdapterConfig.weightsName
       let isAdapter = Set(all.map(\.path)).isSuperset(of: [AdapterConfig.fileName, adapter])
-      all.removeAll { isAdapter ? $0.isWeights && $0.path != adapter : $0.path.hasPrefix("adapter_") }
+      all.removeAll {
+        isAdapter ? $0.isWeights && $0.path != adapter : $0.path.hasPrefix("adapter_")
+      }
     }
     let hasOneFile = all.contains { $0.path == "model.safetensors" }
     let files = all.filter { file in
