@@ -54,36 +54,41 @@ public struct JSONParser {
   }
 
   private mutating func object(depth: Int) throws(Failure) -> JSONValue {
+    position += 1
     var members: [JSONMember] = []
-    while try hasElement(before: "}", isFirst: members.isEmpty) {
+    if visible() == UInt8(ascii: "}") {
+      position += 1
+      return .object(members)
+    }
+    while true {
       guard visible() == UInt8(ascii: "\"") else { throw expected("a quoted field name") }
       let name = try text()
       guard visible() == UInt8(ascii: ":") else { throw expected("a colon") }
       position += 1
       members.append(JSONMember(name: name, value: try value(depth: depth + 1)))
+      if try ends(with: UInt8(ascii: "}"), "a comma or }") { return .object(members) }
     }
-    return .object(members)
   }
 
   private mutating func list(depth: Int) throws(Failure) -> JSONValue {
+    position += 1
     var values: [JSONValue] = []
-    while try hasElement(before: "]", isFirst: values.isEmpty) {
-      values.append(try value(depth: depth + 1))
+    if visible() == UInt8(ascii: "]") {
+      position += 1
+      return .array(values)
     }
-    return .array(values)
+    while true {
+      values.append(try value(depth: depth + 1))
+      if try ends(with: UInt8(ascii: "]"), "a comma or ]") { return .array(values) }
+    }
   }
 
-  /// Consumes the opening bracket or a comma and, if no element follows, the closing bracket `end`.
-  private mutating func hasElement(before end: Unicode.Scalar, isFirst: Bool) throws(Failure)
-    -> Bool
-  {
-    if isFirst || visible() == UInt8(ascii: ",") {
-      position += 1
-      guard isFirst, visible() == UInt8(ascii: end) else { return true }
-    }
-    guard visible() == UInt8(ascii: end) else { throw expected("a comma or \(end)") }
+  /// Consumes a comma or the closing bracket `end`, and returns whether it was the bracket.
+  private mutating func ends(with end: UInt8, _ what: String) throws(Failure) -> Bool {
+    let byte = visible()
+    guard byte == end || byte == UInt8(ascii: ",") else { throw expected(what) }
     position += 1
-    return false
+    return byte == end
   }
 
   private mutating func literal() throws(Failure) -> JSONValue {
