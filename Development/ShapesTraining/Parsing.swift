@@ -44,7 +44,10 @@ private func match(
 ) -> Query? {
   guard let part = parts.first else {
     guard words.isEmpty else { return nil }
-    return Query.make(kind, filled.keys.sorted().compactMap { filled[$0] })
+    let arguments = kind.blanks.enumerated().compactMap { number, blank in
+      filled[number].flatMap { blank[$0] }
+    }
+    return arguments.count == kind.blanks.count ? Query(kind, arguments) : nil
   }
   switch part {
   case .word(let word):
@@ -62,106 +65,62 @@ private func match(
   }
 }
 
-extension Query {
-  /// Builds a query from the words in its blanks, in order; nil if they are not valid arguments.
-  fileprivate static func make(_ kind: QuestionKind, _ words: [String]) -> Query? {
-    switch kind {
-    case .sceneName: return .sceneName
-    case .sceneIs:
-      return SceneKind.allCases.first { words[0] == "the \($0.word)" }.map { .sceneIs($0) }
-    case .ground: return .ground
-    case .describe: return .describe
-    case .objectOfColour: return colour(words[0]).map { .objectOfColour($0) }
-    case .objectAt: return place(words[0]).map { .objectAt($0) }
-    case .exists: return thing(words[0]).map { .exists($0, $1) }
-    case .colourOf:
-      return Shape.allCases.first { words[0] == "the \($0.word)" }.map { .colourOf($0) }
-    case .sizeOf: return reference(words[0]).map { .sizeOf($0) }
-    case .colourAt: return place(words[0]).map { .colourAt($0) }
-    case .describeObject: return reference(words[0]).map { .describeObject($0) }
-    case .whereIs: return reference(words[0]).map { .whereIs($0) }
-    case .rowOf: return reference(words[0]).map { .rowOf($0) }
-    case .columnOf: return reference(words[0]).map { .columnOf($0) }
-    case .countAll: return .countAll
-    case .countColour: return colour(words[0]).map { .countColour($0) }
-    case .countShape:
-      return Shape.allCases.first { words[0] == $0.plural }.map { .countShape($0) }
-    case .countSize: return Size.allCases.first { words[0] == $0.word }.map { .countSize($0) }
-    case .isRelated, .sideOf, .touches, .sameColour, .moreThan, .moved, .neighbour:
-      return makeOfSeveral(kind, words)
-    case .extreme:
-      return Direction.allCases.first { words[0] == $0.superlative }.map { .extreme($0) }
-    case .touchedBy: return reference(words[0]).map { .touchedBy($0) }
-    case .inside: return reference(words[0]).map { .inside($0) }
-    case .anyTouch: return .anyTouch
-    case .mostCommon: return .mostCommon
-    case .remaining: return colour(words[0]).map { .remaining($0) }
-    case .readAt: return place(words[0]).map { .readAt($0) }
-    case .readColour: return colour(words[0]).map { .readColour($0) }
-    case .signColour: return Sign.allCases.first { words[0] == $0.word }.map { .signColour($0) }
-    case .letterOrDigit: return colour(words[0]).map { .letterOrDigit($0) }
-    case .countSigns: return .countSigns
+extension QuestionKind {
+  /// The blanks of this kind's wordings, in the order of their numbers.
+  fileprivate var blanks: [Blank] {
+    switch self {
+    case .sceneName, .ground, .describe, .countAll, .anyTouch, .mostCommon, .countSigns: []
+    case .sceneIs: [.scene]
+    case .objectOfColour, .countColour, .remaining, .readColour, .letterOrDigit: [.colour]
+    case .objectAt, .colourAt, .readAt: [.place]
+    case .exists: [.thing]
+    case .colourOf: [.shape]
+    case .sizeOf, .describeObject, .whereIs, .rowOf, .columnOf, .touchedBy, .inside: [.reference]
+    case .countShape: [.shapes]
+    case .countSize: [.size]
+    case .isRelated: [.reference, .relation, .reference]
+    case .sideOf: [.reference, .axis, .reference]
+    case .neighbour: [.relation, .reference]
+    case .extreme: [.superlative]
+    case .touches: [.reference, .reference]
+    case .moreThan: [.colour, .colour]
+    case .sameColour: [.form, .form]
+    case .moved: [.reference, .motion]
+    case .signColour: [.sign]
     }
   }
+}
 
-  /// Builds the queries with two or three arguments; nil for every other kind.
-  private static func makeOfSeveral(_ kind: QuestionKind, _ words: [String]) -> Query? {
-    if kind == .moreThan {
-      guard let one = colour(words[0]), let other = colour(words[1]) else { return nil }
-      return .moreThan(one, other)
-    }
-    if kind == .neighbour {
-      guard let direction = Direction.allCases.first(where: { words[0] == $0.relation }),
-        let one = reference(words[1])
-      else { return nil }
-      return .neighbour(direction, one)
-    }
-    guard let one = reference(words[0]) else { return nil }
-    if kind == .moved {
-      return Direction.allCases.first { words[1] == $0.motion }.map { .moved(one, $0) }
-    }
-    guard let last = words.last, let other = reference(last) else { return nil }
-    if kind == .touches { return .touches(one, other) }
-    if kind == .isRelated {
-      return Direction.allCases.first { words[1] == $0.relation }.map { .isRelated(one, $0, other) }
-    }
-    if kind == .sideOf {
-      return Axis.allCases.first { words[1] == $0.choice }.map { .sideOf(one, $0, other) }
-    }
-    guard kind == .sameColour, one.colour == nil, other.colour == nil, let form = one.form,
-      let otherForm = other.form
-    else { return nil }
-    return .sameColour(form, otherForm)
+/// The arguments that fit a blank of a wording.
+private struct Blank {
+  private let byWords: [String: Argument]
+
+  init(_ arguments: [Argument]) {
+    byWords = Dictionary(uniqueKeysWithValues: arguments.map { ($0.words, $0) })
   }
-}
 
-private func colour(_ word: some StringProtocol) -> Colour? {
-  Colour.allCases.first { $0.word == word }
-}
+  subscript(words: String) -> Argument? { byWords[words] }
 
-private func form(_ word: some StringProtocol) -> Form? { Form.all.first { $0.word == word } }
-
-private func place(_ words: String) -> Place? {
-  Place.all.first { words == "the \($0.words)" }
-}
-
-private func thing(_ words: String) -> (Colour, Form)? {
-  let words = words.split(separator: " ")
-  guard words.count == 3, words[0] == "a", let colour = colour(words[1]), let form = form(words[2])
-  else { return nil }
-  return (colour, form)
-}
-
-private func reference(_ text: String) -> Reference? {
-  var words = text.split(separator: " ")[...]
-  guard words.popFirst() == "the", let last = words.popLast() else { return nil }
-  let form = form(last)
-  guard form != nil || last == "object" else { return nil }
-  switch words.count {
-  case 0: return form.map { Reference(colour: nil, form: $0) }
-  case 1: return words.first.flatMap(colour).map { Reference(colour: $0, form: form) }
-  default: return nil
-  }
+  static let scene = Blank(SceneKind.allCases.map(Argument.scene))
+  static let colour = Blank(Colour.allCases.map(Argument.colour))
+  static let place = Blank(Place.all.map(Argument.place))
+  static let thing = Blank(Colour.allCases.flatMap { one in Form.all.map { .thing(one, $0) } })
+  static let form = Blank(Form.all.map(Argument.form))
+  static let shape = Blank(Shape.allCases.map { .form(.shape($0)) })
+  static let shapes = Blank(Shape.allCases.map(Argument.shapes))
+  static let sign = Blank(Sign.allCases.map(Argument.sign))
+  static let size = Blank(Size.allCases.map(Argument.size))
+  static let relation = Blank(Direction.allCases.map(Argument.relation))
+  static let motion = Blank(Direction.allCases.map(Argument.motion))
+  static let superlative = Blank(Direction.allCases.map(Argument.superlative))
+  static let axis = Blank(Axis.allCases.map(Argument.axis))
+  static let reference = {
+    let forms: [Form?] = [nil] + Form.all
+    let withColour = Colour.allCases.flatMap { colour in
+      forms.map { Argument.reference(Reference(colour: colour, form: $0)) }
+    }
+    return Blank(Form.all.map(Argument.form) + withColour)
+  }()
 }
 
 /// A word or a blank of a wording.

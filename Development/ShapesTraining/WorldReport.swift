@@ -18,7 +18,7 @@ public struct WorldReport: Sendable {
     var lines = ["dimension               blind  teacher"]
     for dimension in Dimension.allCases {
       lines.append(
-        padded(dimension.name, 22) + percent(blind[dimension].accuracy)
+        padded(dimension.rawValue, 22) + percent(blind[dimension].accuracy)
           + percent(teacher[dimension].accuracy))
     }
     lines.append(padded("mean", 22) + percent(blind.mean) + percent(teacher.mean))

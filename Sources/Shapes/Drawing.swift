@@ -3,12 +3,7 @@ public struct Drawing: Hashable, Sendable {
   public static let side = 48
   public static let cellSide = 16
   /// (side, side, 3) row-major.
-  public var bytes: [UInt8]
-
-  public init(bytes: [UInt8]) {
-    precondition(bytes.count == Drawing.side * Drawing.side * 3, "48 by 48 by 3 bytes expected")
-    self.bytes = bytes
-  }
+  public let bytes: [UInt8]
 }
 
 extension Scene {
@@ -16,19 +11,18 @@ extension Scene {
   ///
   /// Each pixel is the mean of 4 by 4 sample points; lengths below are in quarters of a pixel.
   public func drawing() -> Drawing {
-    var bytes = [UInt8](repeating: 0, count: Drawing.side * Drawing.side * 3)
+    var bytes: [UInt8] = []
     let drawn = objects.indices.map { figure(ofObject: $0) }
     for y in 0..<Drawing.side {
       for x in 0..<Drawing.side {
         var pixel = kind.background(x: x, y: y)
         for figure in drawn {
           let covered = figure.coverage(x: x, y: y)
-          if covered > 0 { pixel = pixel.blended(with: figure.colour, sixteenths: covered) }
+          if covered > 0 { pixel = blend(pixel, with: figure.colour, sixteenths: covered) }
         }
-        let start = (y * Drawing.side + x) * 3
-        bytes[start] = UInt8(pixel.red)
-        bytes[start + 1] = UInt8(pixel.green)
-        bytes[start + 2] = UInt8(pixel.blue)
+        bytes.append(UInt8(pixel.red))
+        bytes.append(UInt8(pixel.green))
+        bytes.append(UInt8(pixel.blue))
       }
     }
     return Drawing(bytes: bytes)
@@ -57,35 +51,22 @@ extension Scene {
   }
 }
 
-private struct Pixel {
-  var red: Int
-  var green: Int
-  var blue: Int
+private typealias Pixel = (red: Int, green: Int, blue: Int)
 
-  init(_ red: Int, _ green: Int, _ blue: Int) {
-    self.red = red
-    self.green = green
-    self.blue = blue
-  }
-
-  func blended(with other: Pixel, sixteenths: Int) -> Pixel {
-    let rest = 16 - sixteenths
-    return Pixel(
-      (red * rest + other.red * sixteenths + 8) / 16,
-      (green * rest + other.green * sixteenths + 8) / 16,
-      (blue * rest + other.blue * sixteenths + 8) / 16)
-  }
+private func blend(_ below: Pixel, with above: Pixel, sixteenths: Int) -> Pixel {
+  func mix(_ old: Int, _ new: Int) -> Int { (old * (16 - sixteenths) + new * sixteenths + 8) / 16 }
+  return (mix(below.red, above.red), mix(below.green, above.green), mix(below.blue, above.blue))
 }
 
 extension Colour {
   fileprivate var pixel: Pixel {
     switch self {
-    case .red: Pixel(220, 20, 20)
-    case .green: Pixel(10, 130, 30)
-    case .blue: Pixel(30, 50, 225)
-    case .yellow: Pixel(250, 225, 10)
-    case .white: Pixel(252, 252, 252)
-    case .pink: Pixel(245, 80, 195)
+    case .red: (220, 20, 20)
+    case .green: (10, 130, 30)
+    case .blue: (30, 50, 225)
+    case .yellow: (250, 225, 10)
+    case .white: (252, 252, 252)
+    case .pink: (245, 80, 195)
     }
   }
 }
@@ -95,13 +76,13 @@ extension SceneKind {
   fileprivate func background(x: Int, y: Int) -> Pixel {
     switch self {
     case .meadow:
-      (x * 5 + y * 3) % 7 == 0 ? Pixel(110, 175, 90) : Pixel(155, 205, 130)
+      (x * 5 + y * 3) % 7 == 0 ? (110, 175, 90) : (155, 205, 130)
     case .desert:
-      (x + 2 * y) % 8 < 2 ? Pixel(200, 170, 115) : Pixel(225, 200, 150)
+      (x + 2 * y) % 8 < 2 ? (200, 170, 115) : (225, 200, 150)
     case .sea:
-      (y + abs(x % 8 - 4)) % 6 == 0 ? Pixel(185, 220, 240) : Pixel(120, 180, 215)
+      (y + abs(x % 8 - 4)) % 6 == 0 ? (185, 220, 240) : (120, 180, 215)
     case .space:
-      (x * 7 + y * 11) % 29 == 0 ? Pixel(190, 190, 205) : Pixel(22, 22, 42)
+      (x * 7 + y * 11) % 29 == 0 ? (190, 190, 205) : (22, 22, 42)
     }
   }
 }

@@ -9,64 +9,46 @@ extension Scene {
   package func queries(
     of kind: QuestionKind, using random: inout SeededRandom
   ) -> [(query: Query, answer: Answer)] {
-    candidates(of: kind, using: &random).compactMap { query in
-      answer(to: query).map { (query, $0) }
+    candidates(of: kind, using: &random).compactMap { arguments in
+      let query = Query(kind, arguments)
+      return answer(to: query).map { (query, $0) }
     }
   }
 
-  private func candidates(of kind: QuestionKind, using random: inout SeededRandom) -> [Query] {
+  /// The arguments of each query that may have an answer.
+  private func candidates(of kind: QuestionKind, using random: inout SeededRandom) -> [[Argument]] {
     switch kind {
-    case .sceneName: return [.sceneName]
-    case .sceneIs: return SceneKind.allCases.map { .sceneIs($0) }
-    case .ground: return [.ground]
-    case .describe: return [.describe]
-    case .objectOfColour: return Colour.allCases.map { .objectOfColour($0) }
-    case .objectAt: return Place.all.map { .objectAt($0) }
-    case .exists: return things.map { .exists($0, $1) }
-    case .colourOf: return Shape.allCases.map { .colourOf($0) }
-    case .sizeOf: return names(using: &random).map { .sizeOf($0) }
-    case .colourAt: return Place.all.map { .colourAt($0) }
-    case .describeObject: return names(using: &random).map { .describeObject($0) }
-    case .whereIs: return names(using: &random).map { .whereIs($0) }
-    case .rowOf: return names(using: &random).map { .rowOf($0) }
-    case .columnOf: return names(using: &random).map { .columnOf($0) }
-    case .countAll: return [.countAll]
-    case .countColour: return Colour.allCases.map { .countColour($0) }
-    case .countShape: return Shape.allCases.map { .countShape($0) }
-    case .countSize: return Size.allCases.map { .countSize($0) }
+    case .sceneName, .ground, .describe, .countAll, .anyTouch, .mostCommon, .countSigns: [[]]
+    case .sceneIs: SceneKind.allCases.map { [.scene($0)] }
+    case .objectOfColour, .countColour: Colour.allCases.map { [.colour($0)] }
+    case .remaining, .readColour, .letterOrDigit: presentColours.map { [.colour($0)] }
+    case .objectAt, .colourAt, .readAt: Place.all.map { [.place($0)] }
+    case .exists: things.map { [.thing($0, $1)] }
+    case .colourOf: Shape.allCases.map { [.form(.shape($0))] }
+    case .sizeOf, .describeObject, .whereIs, .rowOf, .columnOf, .touchedBy, .inside:
+      names(using: &random).map { [$0] }
+    case .countShape: Shape.allCases.map { [.shapes($0)] }
+    case .countSize: Size.allCases.map { [.size($0)] }
     case .isRelated:
-      return namePairs(using: &random).flatMap { one, other in
-        Direction.allCases.map { .isRelated(one, $0, other) }
+      namePairs(using: &random).flatMap { one, other in
+        Direction.allCases.map { [one, .relation($0), other] }
       }
     case .sideOf:
-      return namePairs(using: &random).flatMap { one, other in
-        Axis.allCases.map { .sideOf(one, $0, other) }
+      namePairs(using: &random).flatMap { one, other in
+        Axis.allCases.map { [one, .axis($0), other] }
       }
     case .neighbour:
-      return names(using: &random).flatMap { one in
-        Direction.allCases.map { .neighbour($0, one) }
-      }
-    case .extreme: return Direction.allCases.map { .extreme($0) }
-    case .touches: return namePairs(using: &random).map { .touches($0, $1) }
-    case .touchedBy: return names(using: &random).map { .touchedBy($0) }
-    case .inside: return names(using: &random).map { .inside($0) }
-    case .anyTouch: return [.anyTouch]
+      names(using: &random).flatMap { one in Direction.allCases.map { [.relation($0), one] } }
+    case .extreme: Direction.allCases.map { [.superlative($0)] }
+    case .touches: namePairs(using: &random).map { [$0, $1] }
     case .moreThan:
-      return presentColours.flatMap { one in
-        Colour.allCases.flatMap { [.moreThan(one, $0), .moreThan($0, one)] }
+      presentColours.map(Argument.colour).flatMap { one in
+        Colour.allCases.map(Argument.colour).flatMap { [[one, $0], [$0, one]] }
       }
-    case .sameColour:
-      let forms = objects.map(\.form)
-      return forms.flatMap { one in forms.map { .sameColour(one, $0) } }
-    case .mostCommon: return [.mostCommon]
-    case .remaining: return presentColours.map { .remaining($0) }
+    case .sameColour: objects.flatMap { one in objects.map { [.form(one.form), .form($0.form)] } }
     case .moved:
-      return names(using: &random).flatMap { one in Direction.allCases.map { .moved(one, $0) } }
-    case .readAt: return Place.all.map { .readAt($0) }
-    case .readColour: return presentColours.map { .readColour($0) }
-    case .signColour: return objects.compactMap(\.form.sign).map { .signColour($0) }
-    case .letterOrDigit: return presentColours.map { .letterOrDigit($0) }
-    case .countSigns: return [.countSigns]
+      names(using: &random).flatMap { one in Direction.allCases.map { [one, .motion($0)] } }
+    case .signColour: objects.compactMap(\.form.sign).map { [.sign($0)] }
     }
   }
 
@@ -84,17 +66,17 @@ extension Scene {
   }
 
   /// For each object, one of the references that match no other object.
-  private func names(using random: inout SeededRandom) -> [Reference] {
+  private func names(using random: inout SeededRandom) -> [Argument] {
     objects.map { one in
       let names = [
         Reference(colour: one.colour, form: one.form), Reference(colour: nil, form: one.form),
         Reference(colour: one.colour, form: nil),
       ].filter { object($0) != nil }
-      return names[random.below(names.count)]
+      return .reference(names[random.below(names.count)])
     }
   }
 
-  private func namePairs(using random: inout SeededRandom) -> [(Reference, Reference)] {
+  private func namePairs(using random: inout SeededRandom) -> [(Argument, Argument)] {
     let names = names(using: &random)
     return names.indices.flatMap { one in
       names.indices.compactMap { one == $0 ? nil : (names[one], names[$0]) }

@@ -61,12 +61,6 @@ public struct Scene: Hashable, Sendable {
   /// The objects of a cell: none, one, or a holder and the object inside it.
   public func objects(at place: Place) -> [SceneObject] { objects.filter { $0.place == place } }
 
-  /// The only object of a cell; nil when there is none, or two.
-  public func onlyObject(at place: Place) -> SceneObject? {
-    let found = objects(at: place)
-    return found.count == 1 ? found[0] : nil
-  }
-
   /// The object inside `holder`.
   public func content(of holder: SceneObject) -> SceneObject? {
     holder.isInside ? nil : objects.first { $0.place == holder.place && $0.isInside }

@@ -1,92 +1,75 @@
 extension Scene {
   /// The only object that matches `reference`; nil if none or several do.
   public func object(_ reference: Reference) -> SceneObject? {
-    let found = objects.filter(reference.matches)
-    return found.count == 1 ? found[0] : nil
+    objects.filter(reference.matches).only
   }
 
   /// The true answer; nil if the question's premise is false (the object is missing or its name is
   /// not unique, or there is no sign).
   public func answer(to query: Query) -> Answer? {
-    switch query {
+    let named = query.arguments.compactMap(objects(namedBy:))
+    // The objects that the question is about.
+    let found = named.first ?? objects
+    let one = found.only
+    var signs: [Sign] { found.compactMap(\.form.sign) }
+    var directions: [Direction] { query.arguments.flatMap(\.directions) }
+    var pair: (SceneObject, SceneObject)? {
+      guard let one, let other = named[1].only, one != other else { return nil }
+      return (one, other)
+    }
+
+    switch query.kind {
     case .sceneName: return .scene(kind)
-    case .sceneIs(let other): return Answer(kind == other)
+    case .sceneIs: return Answer(query.arguments == [.scene(kind)])
     case .ground: return .ground(kind)
     case .describe: return .description(self)
-    case .objectOfColour(let colour):
-      return object(Reference(colour: colour, form: nil)).map { .form($0.form) }
-    case .objectAt(let place):
-      return objects(at: place).isEmpty ? .nothing : onlyObject(at: place).map { .object($0) }
-    case .exists(let colour, let form):
-      return Answer(objects.contains { $0.colour == colour && $0.form == form })
-    case .colourOf(let shape):
-      return object(Reference(colour: nil, form: .shape(shape))).map { .colour($0.colour) }
-    case .sizeOf(let one): return object(one).map { .size($0.size) }
-    case .colourAt(let place): return onlyObject(at: place).map { .colour($0.colour) }
-    case .describeObject(let one): return object(one).map { .objectAndPlace($0) }
-    case .whereIs(let one): return object(one).map { .place($0.place) }
-    case .rowOf(let one): return object(one).map { .row($0.place.row) }
-    case .columnOf(let one): return object(one).map { .column($0.place.column) }
-    case .countAll: return .number(objects.count)
-    case .countColour(let colour): return count { $0.colour == colour }
-    case .countShape(let shape): return count { $0.form == .shape(shape) }
-    case .countSize(let size): return count { $0.size == size }
-    case .isRelated(let one, let direction, let other):
-      return both(one, other).map { Answer($0.isPlaced(direction, of: $1)) }
-    case .sideOf(let one, let axis, let other):
-      guard let (one, other) = both(one, other) else { return nil }
-      return Direction.allCases.first { $0.axis == axis && one.isPlaced($0, of: other) }
-        .map { .direction($0) }
-    case .neighbour(let direction, let one): return neighbour(direction, of: one)
-    case .extreme(let direction): return extreme(direction)
-    case .touches(let one, let other): return both(one, other).map { Answer(toucher(of: $0) == $1) }
-    case .touchedBy(let one):
-      return object(one).map { object in toucher(of: object).map { .object($0) } ?? .nothing }
-    case .inside(let one):
-      return object(one).map { object in content(of: object).map { .object($0) } ?? .nothing }
+    case .objectOfColour: return one.map { .form($0.form) }
+    case .objectAt: return Answer(naming: found)
+    case .exists: return Answer(!found.isEmpty)
+    case .colourOf, .colourAt, .signColour: return one.map { .colour($0.colour) }
+    case .sizeOf: return one.map { .size($0.size) }
+    case .describeObject: return one.map { .objectAndPlace($0) }
+    case .whereIs: return one.map { .place($0.place) }
+    case .rowOf: return one.map { .row($0.place.row) }
+    case .columnOf: return one.map { .column($0.place.column) }
+    case .countAll, .countColour, .countShape, .countSize: return .number(found.count)
+    case .isRelated: return pair.map { Answer($0.isPlaced(directions[0], of: $1)) }
+    case .sideOf:
+      guard let (one, other) = pair else { return nil }
+      return directions.first { one.isPlaced($0, of: other) }.map { .direction($0) }
+    case .neighbour:
+      guard let one else { return nil }
+      return Answer(naming: one.place.neighbour(directions[0]).map(objects(at:)) ?? [])
+    case .extreme: return extreme(directions[0])
+    case .touches: return pair.map { Answer(toucher(of: $0) == $1) }
+    case .touchedBy: return one.map { toucher(of: $0).map(Answer.object) ?? .nothing }
+    case .inside: return one.map { content(of: $0).map(Answer.object) ?? .nothing }
     case .anyTouch: return Answer(touching != nil)
-    case .moreThan(let one, let other):
-      return one == other ? nil : Answer(number(of: one) > number(of: other))
-    case .sameColour(let one, let other):
-      return both(Reference(colour: nil, form: one), Reference(colour: nil, form: other))
-        .map { Answer($0.colour == $1.colour) }
+    case .moreThan:
+      return query.arguments[0] == query.arguments[1] ? nil : Answer(found.count > named[1].count)
+    case .sameColour: return pair.map { Answer($0.colour == $1.colour) }
     case .mostCommon: return mostCommonColour.map { .colour($0) }
-    case .remaining(let colour): return count { $0.colour != colour }
-    case .moved(let one, let direction):
-      return object(one).map { $0.place.neighbour(direction).map { .place($0) } ?? .outside }
-    case .readAt(let place):
-      return onlyObject(at: place).flatMap(\.form.sign).map { .form(.sign($0)) }
-    case .readColour(let colour): return onlySign(colour).map { .form(.sign($0)) }
-    case .signColour(let sign):
-      return object(Reference(colour: nil, form: .sign(sign))).map { .colour($0.colour) }
-    case .letterOrDigit(let colour): return onlySign(colour).map { $0.isDigit ? .digit : .letter }
-    case .countSigns: return count { $0.form.sign != nil }
+    case .remaining: return .number(objects.count - found.count)
+    case .moved: return one.map { $0.place.neighbour(directions[0]).map(Answer.place) ?? .outside }
+    case .readAt: return one?.form.sign.map { .form(.sign($0)) }
+    case .readColour: return signs.only.map { .form(.sign($0)) }
+    case .letterOrDigit: return signs.only.map { $0.isDigit ? .digit : .letter }
+    case .countSigns: return .number(signs.count)
     }
   }
 
-  private func count(_ isCounted: (SceneObject) -> Bool) -> Answer {
-    .number(objects.count(where: isCounted))
-  }
-
-  private func number(of colour: Colour) -> Int { objects.count { $0.colour == colour } }
-
-  /// Both objects; nil unless both exist and differ.
-  private func both(_ one: Reference, _ other: Reference) -> (SceneObject, SceneObject)? {
-    guard let one = object(one), let other = object(other), one != other else { return nil }
-    return (one, other)
-  }
-
-  private func onlySign(_ colour: Colour) -> Sign? {
-    let found = objects.filter { $0.colour == colour }.compactMap(\.form.sign)
-    return found.count == 1 ? found[0] : nil
-  }
-
-  private func neighbour(_ direction: Direction, of one: Reference) -> Answer? {
-    guard let object = object(one) else { return nil }
-    guard let place = object.place.neighbour(direction), !objects(at: place).isEmpty else {
-      return .nothing
+  /// Nil for an argument that does not name objects.
+  private func objects(namedBy argument: Argument) -> [SceneObject]? {
+    switch argument {
+    case .reference(let reference): objects.filter(reference.matches)
+    case .place(let place): objects(at: place)
+    case .colour(let colour): objects.filter { $0.colour == colour }
+    case .thing(let colour, let form): objects.filter { $0.colour == colour && $0.form == form }
+    case .shapes(let shape): objects.filter { $0.form == .shape(shape) }
+    case .sign(let sign): objects.filter { $0.form == .sign(sign) }
+    case .size(let size): objects.filter { $0.size == size }
+    case .scene, .relation, .motion, .superlative, .axis: nil
     }
-    return onlyObject(at: place).map { .object($0) }
   }
 
   /// The object that is farther in `direction` than every other; nil if there is none.
@@ -98,10 +81,33 @@ extension Scene {
   }
 
   private var mostCommonColour: Colour? {
-    let most = Colour.allCases.map(number).max() ?? 0
-    let winners = Colour.allCases.filter { number(of: $0) == most }
-    return winners.count == 1 ? winners[0] : nil
+    func number(of colour: Colour) -> Int { objects.count { $0.colour == colour } }
+    let most = Colour.allCases.map(number).max()
+    return Colour.allCases.filter { number(of: $0) == most }.only
   }
+}
+
+extension Answer {
+  /// Nil if there are several objects.
+  fileprivate init?(naming objects: [SceneObject]) {
+    if objects.count > 1 { return nil }
+    self = objects.first.map(Answer.object) ?? .nothing
+  }
+}
+
+extension Argument {
+  fileprivate var directions: [Direction] {
+    switch self {
+    case .relation(let direction), .motion(let direction), .superlative(let direction): [direction]
+    case .axis(let axis): Direction.allCases.filter { $0.axis == axis }
+    case .reference, .place, .colour, .thing, .shapes, .sign, .size, .scene: []
+    }
+  }
+}
+
+extension Array {
+  /// Nil unless there is exactly one element.
+  fileprivate var only: Element? { count == 1 ? first : nil }
 }
 
 extension SceneObject {

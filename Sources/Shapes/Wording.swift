@@ -143,14 +143,12 @@ extension QuestionKind {
 }
 
 extension Argument {
-  var words: String {
+  package var words: String {
     switch self {
     case .reference(let one): one.words
     case .place(let place): "the \(place.words)"
     case .colour(let colour): colour.word
     case .thing(let colour, let form): "a \(colour.word) \(form.word)"
-    case .form(let form): "the \(form.word)"
-    case .shape(let shape): "the \(shape.word)"
     case .shapes(let shape): shape.plural
     case .sign(let sign): sign.word
     case .size(let size): size.word

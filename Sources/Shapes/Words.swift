@@ -44,22 +44,17 @@ public enum Shape: Int, CaseIterable, Hashable, Sendable {
 }
 
 /// The letters and digits that images show. The letter A is omitted: it reads like the article.
-public enum Sign: Int, CaseIterable, Hashable, Sendable {
-  case e, h, k, l, t, z, two, three, four, five, seven, nine
+public enum Sign: String, CaseIterable, Hashable, Sendable {
+  case e, h, k, l, t, z
+  case two = "2"
+  case three = "3"
+  case four = "4"
+  case five = "5"
+  case seven = "7"
+  case nine = "9"
 
-  public var word: String {
-    switch self {
-    case .e, .h, .k, .l, .t, .z: "\(self)"
-    case .two: "2"
-    case .three: "3"
-    case .four: "4"
-    case .five: "5"
-    case .seven: "7"
-    case .nine: "9"
-    }
-  }
-
-  public var isDigit: Bool { rawValue >= Sign.two.rawValue }
+  public var word: String { rawValue }
+  public var isDigit: Bool { word.allSatisfy(\.isNumber) }
 }
 
 /// What an object looks like, apart from colour and size.

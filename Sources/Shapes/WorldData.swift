@@ -57,7 +57,7 @@ public func writeWorldData(
     let question = item.exercise.question
     let record: [String: String] = [
       "id": "\(number + 1)", "image": "\(WorldFile.images)/\(name)", "question": question.text,
-      "answer": item.exercise.answer.text, "category": question.query.kind.dimension.name,
+      "answer": item.exercise.answer.text, "category": question.query.kind.dimension.rawValue,
       "scene": item.scene.code,
     ]
     text.append(try jsonEncoder().encode(record))

@@ -20,33 +20,37 @@ struct OracleTests {
     for scene in scenes(1_000) {
       let cells = grid(scene)
       let all = cells.flatMap { $0 }
-      #expect(scene.answer(to: .countAll) == .number(all.count))
+      #expect(scene.answer(to: Query(.countAll)) == .number(all.count))
       for colour in Colour.allCases {
         let here = all.filter { $0.dropFirst().hasPrefix(colour.word + ":") }
-        #expect(scene.answer(to: .countColour(colour)) == .number(here.count))
-        #expect(scene.answer(to: .remaining(colour)) == .number(all.count - here.count))
-        let named = Reference(colour: colour, form: nil)
+        #expect(scene.answer(to: Query(.countColour, [.colour(colour)])) == .number(here.count))
+        #expect(
+          scene.answer(to: Query(.remaining, [.colour(colour)])) == .number(all.count - here.count))
+        let named = Argument.reference(Reference(colour: colour, form: nil))
         guard here.count == 1, let cell = cells.firstIndex(where: { $0.contains(here[0]) }) else {
-          #expect(scene.answer(to: .whereIs(named)) == nil)
+          #expect(scene.answer(to: Query(.whereIs, [named])) == nil)
           continue
         }
-        #expect(scene.answer(to: .whereIs(named)) == .place(Place.all[cell]))
-        #expect(scene.answer(to: .rowOf(named)) == .row(cell / 3))
-        #expect(scene.answer(to: .columnOf(named)) == .column(cell % 3))
-        #expect(scene.answer(to: .sizeOf(named)) == .size(here[0].first == "b" ? .big : .small))
+        #expect(scene.answer(to: Query(.whereIs, [named])) == .place(Place.all[cell]))
+        #expect(scene.answer(to: Query(.rowOf, [named])) == .row(cell / 3))
+        #expect(scene.answer(to: Query(.columnOf, [named])) == .column(cell % 3))
+        #expect(
+          scene.answer(to: Query(.sizeOf, [named])) == .size(here[0].first == "b" ? .big : .small))
         let right = cell % 3 == 2 ? Answer.outside : .place(Place.all[cell + 1])
-        #expect(scene.answer(to: .moved(named, .right)) == right)
+        #expect(scene.answer(to: Query(.moved, [named, .motion(.right)])) == right)
         let up = cell / 3 == 0 ? Answer.outside : .place(Place.all[cell - 3])
-        #expect(scene.answer(to: .moved(named, .above)) == up)
+        #expect(scene.answer(to: Query(.moved, [named, .motion(.above)])) == up)
       }
       for shape in Shape.allCases {
         let here = all.filter { $0.contains(":" + shape.word) }
-        #expect(scene.answer(to: .countShape(shape)) == .number(here.count))
-        if here.count != 1 { #expect(scene.answer(to: .colourOf(shape)) == nil) }
+        #expect(scene.answer(to: Query(.countShape, [.shapes(shape)])) == .number(here.count))
+        if here.count != 1 {
+          #expect(scene.answer(to: Query(.colourOf, [.form(.shape(shape))])) == nil)
+        }
       }
       for (cell, things) in cells.enumerated() where things.isEmpty {
-        #expect(scene.answer(to: .objectAt(Place.all[cell])) == .nothing)
-        #expect(scene.answer(to: .colourAt(Place.all[cell])) == nil)
+        #expect(scene.answer(to: Query(.objectAt, [.place(Place.all[cell])])) == .nothing)
+        #expect(scene.answer(to: Query(.colourAt, [.place(Place.all[cell])])) == nil)
       }
     }
   }
@@ -55,33 +59,35 @@ struct OracleTests {
   func byHand() throws {
     let scene = try #require(
       Scene(code: "desert 0bred:circle 1sblue:square 5byellow:square 5spink:k! 6sred:7 ~0:1 +0"))
-    let circle = Reference(colour: nil, form: .shape(.circle))
-    let blue = Reference(colour: .blue, form: nil)
-    let k = Reference(colour: nil, form: .sign(.k))
-    let seven = Reference(colour: .red, form: .sign(.seven))
-    let yellow = Reference(colour: .yellow, form: .shape(.square))
-    func answer(_ query: Query) -> String? { scene.answer(to: query)?.text }
-    #expect(answer(.isRelated(circle, .left, blue)) == "yes")
-    #expect(answer(.isRelated(circle, .above, blue)) == "no")
-    #expect(answer(.sideOf(circle, .vertical, blue)) == nil)
-    #expect(answer(.sideOf(seven, .vertical, blue)) == "below")
-    #expect(answer(.neighbour(.right, circle)) == "a small blue square")
-    #expect(answer(.neighbour(.left, circle)) == "nothing")
-    #expect(answer(.neighbour(.above, seven)) == "nothing")
-    #expect(answer(.extreme(.below)) == "a small red 7")
-    #expect(answer(.extreme(.left)) == nil)
-    #expect(answer(.touches(blue, circle)) == "yes")
-    #expect(answer(.touchedBy(circle)) == "a small blue square")
-    #expect(answer(.touchedBy(k)) == "nothing")
-    #expect(answer(.inside(yellow)) == "a small pink k")
-    #expect(answer(.inside(k)) == "nothing")
-    #expect(answer(.objectAt(Place(row: 1, column: 2))) == nil)
-    #expect(answer(.moreThan(.red, .blue)) == "yes")
-    #expect(answer(.moreThan(.blue, .pink)) == "no")
-    #expect(answer(.sameColour(.shape(.circle), .sign(.seven))) == "yes")
+    let circle = Argument.form(.shape(.circle))
+    let blue = Argument.reference(Reference(colour: .blue, form: nil))
+    let k = Argument.form(.sign(.k))
+    let seven = Argument.reference(Reference(colour: .red, form: .sign(.seven)))
+    let yellow = Argument.reference(Reference(colour: .yellow, form: .shape(.square)))
+    func answer(_ kind: QuestionKind, _ arguments: Argument...) -> String? {
+      scene.answer(to: Query(kind, arguments))?.text
+    }
+    #expect(answer(.isRelated, circle, .relation(.left), blue) == "yes")
+    #expect(answer(.isRelated, circle, .relation(.above), blue) == "no")
+    #expect(answer(.sideOf, circle, .axis(.vertical), blue) == nil)
+    #expect(answer(.sideOf, seven, .axis(.vertical), blue) == "below")
+    #expect(answer(.neighbour, .relation(.right), circle) == "a small blue square")
+    #expect(answer(.neighbour, .relation(.left), circle) == "nothing")
+    #expect(answer(.neighbour, .relation(.above), seven) == "nothing")
+    #expect(answer(.extreme, .superlative(.below)) == "a small red 7")
+    #expect(answer(.extreme, .superlative(.left)) == nil)
+    #expect(answer(.touches, blue, circle) == "yes")
+    #expect(answer(.touchedBy, circle) == "a small blue square")
+    #expect(answer(.touchedBy, k) == "nothing")
+    #expect(answer(.inside, yellow) == "a small pink k")
+    #expect(answer(.inside, k) == "nothing")
+    #expect(answer(.objectAt, .place(Place(row: 1, column: 2))) == nil)
+    #expect(answer(.moreThan, .colour(.red), .colour(.blue)) == "yes")
+    #expect(answer(.moreThan, .colour(.blue), .colour(.pink)) == "no")
+    #expect(answer(.sameColour, .form(.shape(.circle)), .form(.sign(.seven))) == "yes")
     #expect(answer(.mostCommon) == "red")
-    #expect(answer(.readColour(.pink)) == "k")
-    #expect(answer(.letterOrDigit(.red)) == "digit")
+    #expect(answer(.readColour, .colour(.pink)) == "k")
+    #expect(answer(.letterOrDigit, .colour(.red)) == "digit")
     #expect(answer(.countSigns) == "two")
     #expect(answer(.ground) == "sand")
     #expect(
@@ -94,24 +100,27 @@ struct OracleTests {
   @Test("scores a correct answer 10, a wrong one 1, and a partial one in between")
   func grades() throws {
     let scene = try #require(Scene(code: "sea 0bred:circle 4sblue:k 8bred:square +0"))
-    let circle = Reference(colour: nil, form: .shape(.circle))
+    let circle = Argument.form(.shape(.circle))
     let cases: [(Query, String, Int)] = [
-      (.sceneName, "the sea", 10), (.sceneName, "desert", 1), (.sceneName, "", 1),
-      (.whereIs(circle), "top left", 10), (.whereIs(circle), "at the top right", 3),
-      (.whereIs(circle), "at the bottom right", 1), (.countAll, "three", 10),
-      (.countAll, "four", 4), (.countAll, "six", 1), (.countAll, "three four", 5),
-      (.describeObject(circle), "a big red circle at the top left", 10),
-      (.describeObject(circle), "a red circle", 3),
+      (Query(.sceneName), "the sea", 10), (Query(.sceneName), "desert", 1),
+      (Query(.sceneName), "", 1),
+      (Query(.whereIs, [circle]), "top left", 10),
+      (Query(.whereIs, [circle]), "at the top right", 3),
+      (Query(.whereIs, [circle]), "at the bottom right", 1), (Query(.countAll), "three", 10),
+      (Query(.countAll), "four", 4), (Query(.countAll), "six", 1),
+      (Query(.countAll), "three four", 5),
+      (Query(.describeObject, [circle]), "a big red circle at the top left", 10),
+      (Query(.describeObject, [circle]), "a red circle", 3),
     ]
     for (query, text, score) in cases {
       #expect(scene.score(text, to: query) == score, "\(query) \(text)")
     }
     let half = "the sea : at the top left a big red circle ."
-    #expect((3...7).contains(scene.score(half, to: .describe)))
-    #expect(scene.score(scene.caption, to: .describe) == 10)
-    #expect(scene.score("yes", to: .describe) == 1)
+    #expect((3...7).contains(scene.score(half, to: Query(.describe))))
+    #expect(scene.score(scene.caption, to: Query(.describe)) == 10)
+    #expect(scene.score("yes", to: Query(.describe)) == 1)
     let swapped = scene.caption.replacing("small blue k", with: "big blue k")
-    #expect((7...9).contains(scene.score(swapped, to: .describe)))
+    #expect((7...9).contains(scene.score(swapped, to: Query(.describe))))
   }
 
   @Test("gives every true answer 10 and every mistake less, using the whole range of scores")

@@ -36,10 +36,10 @@ struct QuestionTests {
         continue
       }
     }
+    let query = Query(.whereIs, [.reference(Reference(colour: .blue, form: .shape(.circle)))])
     #expect(
       scene.answerability(of: "Where is the blue circle?")
-        == .answerable(
-          Question(.whereIs(Reference(colour: .blue, form: .shape(.circle))), wording: 0)))
+        == .answerable(Question(query, wording: 0)))
   }
 
   @Test("covers the nine dimensions and the three task types with at least 27 kinds")
