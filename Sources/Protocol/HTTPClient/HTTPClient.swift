@@ -95,11 +95,13 @@ package func post(
   var destination = Destination(address, key: key)
   var redirections = 0
   while true {
-    let exchange = Exchange(destination, body, within: limit)
+    let exchange = Exchange()
     var reply = try await withTaskCancellationHandler {
       try await withCheckedThrowingContinuation { continuation in
         exchange.begin(continuation)
-        Thread.detachNewThread { exchange.perform() }
+        Thread.detachNewThread { [destination] in
+          exchange.post(body, to: destination, within: limit)
+        }
       }
     } onCancel: {
       exchange.cancel()
@@ -127,88 +129,82 @@ package func mayFollow(_ next: String, from address: String) -> Bool {
   return new.port == old.port && (new.scheme == old.scheme || new.scheme == "https")
 }
 
-@safe private final class Exchange: Sendable {
-  private let destination: Destination
-  private let body: Data
-  private let limit: Duration
+/// One POST, whose caller need not wait for libcurl to notice a cancellation.
+private final class Exchange: Sendable {
+  /// Nil once the caller has a result, or is cancelled.
   private let continuation = Mutex<CheckedContinuation<HTTPReply, any Error>?>(nil)
-  /// Polled by libcurl.
-  private nonisolated(unsafe) let isCancelled: UnsafeMutablePointer<Int32>
-
-  init(_ destination: Destination, _ body: Data, within limit: Duration) {
-    (self.destination, self.body, self.limit) = (destination, body, limit)
-    unsafe isCancelled = .allocate(capacity: 1)
-    unsafe isCancelled.initialize(to: 0)
-  }
-
-  deinit { unsafe isCancelled.deallocate() }
 
   func begin(_ new: CheckedContinuation<HTTPReply, any Error>) {
     continuation.withLock { $0 = new }
     if Task.isCancelled { cancel() }
   }
 
-  func cancel() {
-    unsafe comd_http_cancel(isCancelled)
-    end(.failure(CancellationError()))
-  }
+  func cancel() { end(.failure(CancellationError())) }
 
   private func end(_ result: Result<HTTPReply, any Error>) {
     continuation.withLock { $0.take() }?.resume(with: result)
   }
 
   /// Blocks until there is a reply.
-  func perform() {
-    var reply = unsafe comd_http_reply()
-    let ending = unsafe withRequest(destination, body, within: limit) {
-      unsafe comd_http_post(&$0, isCancelled, &reply)
+  func post(_ body: Data, to destination: Destination, within limit: Duration) {
+    var data = Data()
+    let receive = { (_: Int, chunk: Data) in
+      data += chunk
+      return self.continuation.withLock { $0 != nil }
     }
-    defer { unsafe comd_http_free(&reply) }
-    guard ending == COMD_HTTP_REPLY else {
-      return end(.failure(destination.failure(ending, unsafe text(&reply.error))))
+    var (reply, failure) = unsafe perform(destination, within: limit, receive: receive) {
+      request, reply in
+      unsafe body.withUnsafeBytes {
+        unsafe comd_http_post(&request, $0.baseAddress, $0.count, replyBytesMax, &reply)
+      }
     }
-    var result = unsafe head(of: &reply, from: destination)
-    let location = unsafe text(&reply.location)
-    result.location = location.isEmpty ? nil : location
+    if let failure { return end(.failure(failure)) }
     // The only place where text from an endpoint enters the program.
-    let data = unsafe reply.data.map { unsafe Data(bytes: $0, count: reply.count) } ?? Data()
-    result.data = destination.filter(status: result.status).cleaned(data)
-    end(.success(result))
+    reply.data = destination.filter(status: reply.status).cleaned(data)
+    end(.success(reply))
   }
 }
 
-/// The reply without its body.
-private func head(of reply: inout comd_http_reply, from destination: Destination) -> HTTPReply {
-  var result = HTTPReply(
-    address: destination.shown(destination.url), status: unsafe reply.status, data: Data())
-  let retryAfter = unsafe text(&reply.retry_after)
-  let rateLimit = unsafe text(&reply.rate_limit)
-  result.retryAfter = retryAfter.isEmpty ? nil : retryAfter
-  result.rateLimit = rateLimit.isEmpty ? nil : rateLimit
-  return result
-}
-
-/// - Parameter limit: the timeout; zero for none.
-private func withRequest(
-  _ destination: Destination, _ body: Data, within limit: Duration,
-  _ send: (inout comd_http_request) -> comd_http_end
-) -> comd_http_end {
+/// Makes one request in this thread.
+///
+/// - Parameters:
+///   - limit: the timeout; zero for none.
+///   - receive: gets the body in chunks; returning false aborts the request.
+/// - Returns: the reply without its body, whose `location` may still have secrets; and why it is
+///   incomplete, if it is.
+private func perform(
+  _ destination: Destination, within limit: Duration,
+  receive: @escaping (_ status: Int, _ chunk: Data) -> Bool,
+  _ send: (inout comd_http_request, inout comd_http_reply) -> comd_http_end
+) -> (HTTPReply, HTTPFailure?) {
   let authorization =
     destination.key.map { "Authorization: " + ($0.hasPrefix("Basic ") ? $0 : "Bearer \($0)") } ?? ""
-  return unsafe destination.url.withCString { url in
-    unsafe authorization.withCString { authorization in
-      unsafe body.withUnsafeBytes { bytes in
+  var receive = receive
+  let sink: comd_http_sink = { context, status, bytes, count in
+    guard let context = unsafe context, let bytes = unsafe bytes else { return true }
+    return unsafe context.load(as: ((Int, Data) -> Bool).self)(
+      status, Data(bytes: bytes, count: count))
+  }
+  var reply = comd_http_reply()
+  let ending = unsafe withUnsafeMutablePointer(to: &receive) { context in
+    unsafe destination.url.withCString { url in
+      unsafe authorization.withCString { authorization in
         unsafe trustedAuthorities.withUnsafeBytes { trusted in
           var request = unsafe comd_http_request(
-            url: url, authorization: authorization, body: bytes.baseAddress, count: bytes.count,
-            trusted: trusted.baseAddress, trusted_count: trusted.count,
-            bytes_max: replyBytesMax, seconds_max: Int(limit.components.seconds),
-            follows_redirections: false)
-          return unsafe send(&request)
+            url: url, authorization: authorization, trusted: trusted.baseAddress,
+            trusted_count: trusted.count, seconds_max: Int(limit.components.seconds), sink: sink,
+            context: context)
+          return unsafe send(&request, &reply)
         }
       }
     }
   }
+  let head = HTTPReply(
+    address: destination.shown(destination.url), status: reply.status,
+    retryAfter: text(&reply.retry_after), rateLimit: text(&reply.rate_limit),
+    location: text(&reply.location), data: Data())
+  if ending == COMD_HTTP_REPLY { return (head, nil) }
+  return (head, destination.failure(ending, text(&reply.error) ?? ""))
 }
 
 /// Downloads a small document; blocks. Secrets are redacted; see `KeyFilter`.
@@ -257,29 +253,18 @@ private func get(
   _ destination: Destination, from offset: Int, _ limit: Duration, _ stall: Duration, follows: Bool,
   _ receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
 ) throws(HTTPFailure) -> (reply: HTTPReply, location: String) {
-  var reply = unsafe comd_http_reply()
-  var receive = receive
-  let sink: comd_http_sink = { context, status, bytes, count in
-    guard let context = unsafe context, let bytes = unsafe bytes else { return true }
-    return unsafe context.load(as: ((Int, Data) -> Bool).self)(
-      status, Data(bytes: bytes, count: count))
+  var (reply, failure) = unsafe perform(destination, within: limit, receive: receive) {
+    unsafe comd_http_get(&$0, offset, Int(stall.components.seconds), follows, &$1)
   }
-  let ending = unsafe withUnsafeMutablePointer(to: &receive) { context in
-    unsafe withRequest(destination, Data(), within: limit) {
-      unsafe $0.follows_redirections = follows
-      return unsafe comd_http_get(&$0, offset, Int(stall.components.seconds), sink, context, &reply)
-    }
-  }
-  let result = unsafe head(of: &reply, from: destination)
-  if ending == COMD_HTTP_REPLY || result.status >= 400 {
-    return (result, unsafe text(&reply.location))
-  }
-  throw destination.failure(ending, unsafe text(&reply.error))
+  if let failure, reply.status < 400 { throw failure }
+  let location = reply.location.take() ?? ""
+  return (reply, location)
 }
 
-/// The string in a NUL-terminated character array.
-private func text<Characters>(_ characters: inout Characters) -> String {
-  unsafe withUnsafeBytes(of: &characters) { bytes in
+/// The string in a NUL-terminated character array; nil if it is empty.
+private func text<Characters>(_ characters: inout Characters) -> String? {
+  let text = unsafe withUnsafeBytes(of: &characters) { bytes in
     unsafe String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
   }
+  return text.isEmpty ? nil : text
 }

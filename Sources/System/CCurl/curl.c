@@ -3,17 +3,18 @@
 #include <curl/curl.h>
 #include <pthread.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 #include <strings.h>
 #include <time.h>
 
 typedef struct {
+  CURL *curl;
+  const comd_http_request *request;
+  // The rest is for a POST.
   comd_http_reply *reply;
-  size_t room;
+  size_t count;
   size_t bytes_max;
-  const int *cancelled;
   // When the reply's content began; 0 until then.
   time_t begun;
 } exchange;
@@ -28,28 +29,27 @@ static time_t now(void) {
   return time.tv_sec + 1;
 }
 
+static size_t pass_on(char *bytes, size_t size, size_t number, void *context) {
+  const exchange *its = context;
+  long status = 0;
+  curl_easy_getinfo(its->curl, CURLINFO_RESPONSE_CODE, &status);
+  size_t count = size * number;
+  return its->request->sink(its->request->context, status, bytes, count) ? count : 0;
+}
+
 static size_t take_body(char *bytes, size_t size, size_t number, void *context) {
   exchange *its = context;
-  comd_http_reply *reply = its->reply;
   size_t count = size * number;
-  if (count > its->bytes_max - reply->count) {
+  if (count > its->bytes_max - its->count) {
     snprintf(
-        reply->error, sizeof reply->error, "the reply is too large: more than %zu MiB",
+        its->reply->error, sizeof its->reply->error, "the reply is too large: more than %zu MiB",
         its->bytes_max >> 20);
     return 0;
   }
-  if (reply->count + count > its->room) {
-    size_t room = 2 * (reply->count + count);
-    char *data = realloc(reply->data, room);
-    if (data == NULL) return 0;
-    reply->data = data;
-    its->room = room;
-  }
-  memcpy(reply->data + reply->count, bytes, count);
   for (size_t i = 0; i < count && its->begun == 0; i += 1)
     if ((unsigned char)bytes[i] > ' ') its->begun = now();
-  reply->count += count;
-  return count;
+  its->count += count;
+  return pass_on(bytes, size, number, context);
 }
 
 // Copies a header of the last response, if it has one.
@@ -67,7 +67,7 @@ static int watch(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_o
     snprintf(its->reply->error, sizeof its->reply->error, "timed out reading the reply");
     return 1;
   }
-  return __atomic_load_n(its->cancelled, __ATOMIC_RELAXED);
+  return !its->request->sink(its->request->context, 0, "", 0);
 }
 
 static void begin(void) { curl_global_init(CURL_GLOBAL_DEFAULT); }
@@ -171,32 +171,20 @@ static comd_http_end perform(CURL *curl, const comd_http_request *request, comd_
 }
 
 comd_http_end comd_http_post(
-    const comd_http_request *request, const int *cancelled, comd_http_reply *reply) {
-  exchange its = {.reply = reply, .bytes_max = request->bytes_max, .cancelled = cancelled};
+    const comd_http_request *request, const void *body, size_t count, size_t bytes_max,
+    comd_http_reply *reply) {
   CURL *curl = new_handle();
+  exchange its = {.curl = curl, .request = request, .reply = reply, .bytes_max = bytes_max};
   // Accept every encoding that libcurl supports. Some gateways always compress.
   curl_easy_setopt(curl, CURLOPT_ACCEPT_ENCODING, "");
-  curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request->body);
-  curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->count);
+  curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body);
+  curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)count);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_body);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &its);
   curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, watch);
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &its);
   curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
   return perform(curl, request, reply);
-}
-
-typedef struct {
-  CURL *curl;
-  comd_http_sink sink;
-  void *context;
-} download;
-
-static size_t pass_on(char *bytes, size_t size, size_t number, void *context) {
-  const download *its = context;
-  long status = 0;
-  curl_easy_getinfo(its->curl, CURLINFO_RESPONSE_CODE, &status);
-  return its->sink(its->context, status, bytes, size * number) ? size * number : 0;
 }
 
 // libcurl reads the body of a redirection that it follows, and does not pass it on.
@@ -209,14 +197,14 @@ static int limit_redirection(
 }
 
 comd_http_end comd_http_get(
-    const comd_http_request *request, size_t offset, long stall_seconds, comd_http_sink sink,
-    void *context, comd_http_reply *reply) {
+    const comd_http_request *request, size_t offset, long stall_seconds, bool follows_redirections,
+    comd_http_reply *reply) {
   CURL *curl = new_handle();
-  download its = {curl, sink, context};
+  exchange its = {.curl = curl, .request = request};
   char range[32];
   snprintf(range, sizeof range, "%zu-", offset);
   if (offset > 0) curl_easy_setopt(curl, CURLOPT_RANGE, range);
-  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, (long)request->follows_redirections);
+  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, (long)follows_redirections);
   curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, limit_redirection);
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, curl);
   curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
@@ -228,11 +216,4 @@ comd_http_end comd_http_get(
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, pass_on);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &its);
   return perform(curl, request, reply);
-}
-
-void comd_http_cancel(int *cancelled) { __atomic_store_n(cancelled, 1, __ATOMIC_RELAXED); }
-
-void comd_http_free(comd_http_reply *reply) {
-  free(reply->data);
-  reply->data = NULL;
 }
