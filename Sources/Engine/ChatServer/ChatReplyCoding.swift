@@ -10,15 +10,15 @@ struct ChatReplyCoding: Sendable {
   let topLogprobs: Int?
   var task: ServedTask.Reply?
 
-  private func json(_ object: [String: Any]) -> Data {
-    var object = object
+  private func json(_ members: [String: Any]) -> Data {
+    var object = members.merging(["id": id, "created": created, "model": model]) { own, _ in own }
     object["task"] = task?.members
     return encoded(object)
   }
 
   func completion(_ text: String, _ choices: [[String: Any]], _ end: ChatProgress.End) -> Data {
     json([
-      "id": id, "object": "chat.completion", "created": created, "model": model,
+      "object": "chat.completion",
       "choices": [
         [
           "index": 0, "message": ["role": "assistant", "content": text],
@@ -31,7 +31,7 @@ struct ChatReplyCoding: Sendable {
   /// An event of a stream.
   func chunk(_ delta: [String: Any], _ choices: [[String: Any]], finish: String?) -> [UInt8] {
     event([
-      "id": id, "object": "chat.completion.chunk", "created": created, "model": model,
+      "object": "chat.completion.chunk",
       "choices": [
         [
           "index": 0, "delta": delta, "logprobs": logprobs(choices),
@@ -42,10 +42,7 @@ struct ChatReplyCoding: Sendable {
   }
 
   func usageChunk(_ end: ChatProgress.End) -> [UInt8] {
-    event([
-      "id": id, "object": "chat.completion.chunk", "created": created, "model": model,
-      "choices": [Any](), "usage": usage(end),
-    ])
+    event(["object": "chat.completion.chunk", "choices": [Any](), "usage": usage(end)])
   }
 
   static let lastEvent = Array("data: [DONE]\n\n".utf8)

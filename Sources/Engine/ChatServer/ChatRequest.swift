@@ -7,12 +7,12 @@ import Schemas
 import Transformer
 
 /// A request error, in the format of the OpenAI API.
-struct ChatProblem: Error, CustomStringConvertible {
-  var status = 400
+public struct ChatProblem: Error, CustomStringConvertible {
+  var status: Int
   var message: String
-  var description: String { message }
+  public var description: String { message }
 
-  init(_ message: String, status: Int = 400) {
+  public init(_ message: String, status: Int = 400) {
     self.status = status
     self.message = message
   }

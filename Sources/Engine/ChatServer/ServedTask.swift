@@ -20,12 +20,6 @@ public struct ServedTask: Sendable {
     }
   }
 
-  /// The request cannot be answered; the client gets status 400.
-  public struct Refusal: Error {
-    var reason: String
-    public init(_ reason: String) { self.reason = reason }
-  }
-
   private let prompt: String
   private let isStrict: Bool
   private let answer: @Sendable ([UInt8]) async throws -> Reply
@@ -33,7 +27,7 @@ public struct ServedTask: Sendable {
   /// - Parameters:
   ///   - isStrict: if so, the task's prompt is never answered as ordinary chat, which would bypass
   ///     a fallback, and which a classifier cannot do.
-  ///   - answer: gets the image's file; it may throw `Refusal`.
+  ///   - answer: gets the image's file; it may throw `ChatProblem`.
   public init(
     prompt: String, isStrict: Bool, answer: @escaping @Sendable ([UInt8]) async throws -> Reply
   ) {
@@ -58,11 +52,7 @@ public struct ServedTask: Sendable {
         "messages: this asks the model's task, which has its own prompt and format; send no "
           + "system prompt, response_format, logprobs or stop")
     }
-    do {
-      return try await answer(request.image(images[0]))
-    } catch let refusal as Refusal {
-      throw ChatProblem(refusal.reason)
-    }
+    return try await answer(request.image(images[0]))
   }
 }
 

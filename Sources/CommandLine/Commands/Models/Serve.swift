@@ -112,7 +112,7 @@ extension ServedTask {
   fileprivate init(_ predictor: Predictor, isStrict: Bool) {
     self.init(prompt: predictor.task.prompt, isStrict: isStrict) { bytes in
       switch try await predictor.predict(InputImage(bytes, name: "the image")) {
-      case .failure(let problem): throw Refusal("\(problem)")
+      case .failure(let problem): throw ChatProblem("\(problem)")
       case .success(let prediction):
         var reply = prediction.reply
         reply.text = prediction.answer
