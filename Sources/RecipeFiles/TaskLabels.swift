@@ -158,8 +158,7 @@ package let predictedFolderKey = "the folder of images"
 /// Nil unless the labels are a file of predictions.
 private func predictedFolder(of labels: String) -> String? {
   let file = labels + ".settings"
-  var status = stat()
-  guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size <= 16 << 20,
+  guard let size = fileSize(file), size <= 16 << 20,
     let text = FileManager.default.contents(atPath: file)
   else { return nil }
   return (try? JSONDecoder().decode([String: String].self, from: text))?[predictedFolderKey]
