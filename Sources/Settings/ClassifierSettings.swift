@@ -3,7 +3,6 @@ public import Domain
 import Foundation
 import Locations
 import Tasks
-import Yams
 
 /// `models.student.encoder` in `cluster.yaml`: the student is a vision encoder with heads.
 public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
@@ -92,7 +91,7 @@ extension ClusterSettings {
 
 /// Reads `encoder` of `models.student`: `auto`, one encoder or a list.
 func readClassifier(_ section: Section, _ places: PathResolver) -> ClassifierSettings {
-  let single = section.entry("encoder")?.node.scalar?.string
+  let single = section.written("encoder")
   if single == ClassifierSettings.automatic { return ClassifierSettings() }
   let names = single.map { [$0] } ?? section.texts("encoder")
   let encoders = names.map { ClassifierSettings.Encoder($0, from: places.folder) }

@@ -5,20 +5,12 @@ import Foundation
 import Locations
 import Yams
 
-/// The models of a run, as configured.
-struct NamedModels {
-  var models: ModelsSettings
-  var classifier: ClassifierSettings?
-  /// Whether a task's student is left to the default.
-  var hasDefaultStudent: Bool
-  var judge: ModelSettings?
-  var augmentor: ModelSettings?
-  var endpoints: [ModelRole: EndpointSettings] = [:]
-}
-
-func readModels(_ section: Section, _ places: PathResolver, isTask: Bool, task: TaskSettings?)
-  -> NamedModels?
-{
+/// Reads `models` into the settings, whose task has been read.
+///
+/// - Returns: false, with the settings unchanged, if the teacher or the student is invalid.
+func readModels(
+  _ section: Section, _ places: PathResolver, isTask: Bool, into settings: inout ClusterSettings
+) -> Bool {
   var endpoints: [ModelRole: EndpointSettings] = [:]
   var classifier: ClassifierSettings?
   func model(_ role: ModelRole, required: Bool = false) -> ModelSettings? {
@@ -29,7 +21,7 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool, task: 
         return readPrecision(model, of: .student(path: ""), role)
       }
       if model.entry("endpoint") == nil { return readModel(model, places, role) }
-      endpoints[role] = readEndpoint(model, places, task)
+      endpoints[role] = readEndpoint(model, places, settings.task)
       return .endpoint
     }
   }
@@ -47,19 +39,19 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool, task: 
       .conflict("the student cannot be an endpoint: set `path` to a model folder or a GGUF file"),
       "student")
   }
-  guard let teacher, let student else { return nil }
-  return NamedModels(
-    models: ModelsSettings(teacher: teacher, student: student), classifier: classifier,
-    hasDefaultStudent: section.entry("student") == nil, judge: judge,
-    augmentor: augmentor, endpoints: endpoints)
+  guard let teacher, let student else { return false }
+  settings.models = ModelsSettings(teacher: teacher, student: student)
+  (settings.judge, settings.augmentor) = (judge, augmentor)
+  (settings.endpoints, settings.classifier) = (endpoints, classifier)
+  return true
 }
 
 /// A Hub ID, or the path of a file or folder; empty if it is missing.
 private func readModelPath(_ section: Section, _ key: String, _ places: PathResolver) -> (
   path: String, hubName: HubName?
 ) {
-  let hubName = section.entry(key)?.node.scalar.flatMap {
-    HubName($0.string) { FileManager.default.fileExists(atPath: places.resolved($0)) }
+  let hubName = section.written(key).flatMap {
+    HubName($0) { FileManager.default.fileExists(atPath: places.resolved($0)) }
   }
   return (hubName?.description ?? places.path(section, key, required: true) ?? "", hubName)
 }
@@ -87,7 +79,7 @@ private func readModel(
   let (path, hubName) = readModelPath(section, "path", places)
   var model: ModelSettings = role == .student ? .student(path: path) : .teacher(path: path)
   model.hubName = hubName
-  if section.entry("chat_template")?.node.scalar?.string != ChatTemplate.ownName,
+  if section.written("chat_template") != ChatTemplate.ownName,
     let named = section.value("chat_template", .conversation)
   {
     (model.chatTemplate, model.usesOwnTemplate) = (named, false)
@@ -100,7 +92,7 @@ private func readPrecision(_ section: Section, of model: ModelSettings, _ role: 
   -> ModelSettings
 {
   var model = model
-  if section.entry("precision")?.node.scalar?.string != ModelSettings.defaultPrecisionName,
+  if section.written("precision") != ModelSettings.defaultPrecisionName,
     let named = section.value("precision", .precision(isTrained: role == .student))
   {
     (model.precision, model.usesDefaultPrecision) = (named, false)
@@ -143,14 +135,16 @@ extension ValueParser<String> {
   ) { text in
     let isPlain = EndpointSettings.isHTTP(text) && RedactedURL(text).login == nil
     return isPlain || KeySource(written: text) != nil ? text : nil
-  }.redacting { RedactedURL($0).description }
+  } redacted: {
+    RedactedURL($0).description
+  }
 }
 
 extension ValueParser<KeySource> {
   /// An API key written into the config would end up in the run's manifest.
   fileprivate static let keySource = ValueParser(
-    allowed: "env:NAME or file:PATH; do not put the API key itself in the config"
-  ) { KeySource(written: $0) }.redacting { _ in "…" }
+    allowed: "env:NAME or file:PATH; do not put the API key itself in the config",
+    read: { KeySource(written: $0) }, redacted: { _ in "…" })
 }
 
 extension Section {
@@ -162,9 +156,7 @@ extension Section {
       let data = try? JSONSerialization.data(
         withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])
     else {
-      note(
-        .badValue(given: entry.node.shortText, allowed: "a mapping, as it is sent to the server"),
-        key)
+      refuse(entry, allowed: "a mapping, as it is sent to the server")
       return nil
     }
     return String(decoding: data, as: UTF8.self)

@@ -3,7 +3,6 @@ import Distillation
 import Domain
 import Foundation
 import Tasks
-import Yams
 
 /// Reads the whole file; reports a problem and returns nil if a required key is missing.
 func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
@@ -15,22 +14,21 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.coordinator = root.section("coordinator", readCoordinator)
   let isTask = root.entry("task") != nil
   settings.task = isTask ? root.section("task") { readTask($0, places) } : nil
-  let models = root.section("models", required: true) {
-    readModels($0, places, isTask: isTask, task: settings.task)
+  let (hasModels, namesStudent) = root.section("models", required: true) {
+    (readModels($0, places, isTask: isTask, into: &settings), $0.entry("student") != nil)
   }
-  var reading = ReadingSettings()
   let data = root.section("data", required: true) { section in
-    section.take("max_invalid_fraction", .number(0...1), into: &reading.badRecords)
-    section.take("encoding", .oneOf, into: &reading.encoding)
-    reading.imageRoots = places.paths(section, "image_roots")
-    reading.instructionsPerImage = section.value(
+    section.take("max_invalid_fraction", .number(0...1), into: &settings.reading.badRecords)
+    section.take("encoding", .oneOf, into: &settings.reading.encoding)
+    settings.reading.imageRoots = places.paths(section, "image_roots")
+    settings.reading.instructionsPerImage = section.value(
       "instructions_per_image", .integer(BootstrapPlan.perImageRange))
     if isTask {
       refuseInTask(section, "instructions", "instructions_per_image", "max_instructions")
     }
-    return readData(section, places, generates: reading.instructionsPerImage != nil, isTask: isTask)
+    let generates = settings.reading.instructionsPerImage != nil
+    return readData(section, places, generates: generates, isTask: isTask)
   }
-  settings.reading = reading
   root.section("method") { section in
     if isTask {
       readTaskMethod(section, into: &settings)
@@ -43,15 +41,14 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   let limits = root.section("max_new_tokens") { readTokenLimits($0, isTask: isTask) }
   settings.maxTokens = limits
   settings.task?.definition.maxTokens = limits.answer
-  var minSteps = isTask ? ClusterSettings.taskMinSteps : MinSteps()
+  if isTask { settings.minSteps = ClusterSettings.taskMinSteps }
   (settings.pretrain, settings.encoderDistillation) = root.section("pretrain") { section in
-    readMinSteps(section, into: &minSteps.pretrain)
+    readMinSteps(section, into: &settings.minSteps.pretrain)
     let distillation = readEncoderDistillation(section, places, data)
     // A task gets an encoder teacher when its student is shrunk.
     let distills = distillation != nil || isTask && data?.hasTextForPretraining != true
     return (readPretraining(section, distills, seed: seed), distillation)
   }
-  settings.minSteps = minSteps
   if isTask { refuseInTask(root, "prompts") }
   settings.prompts = readPrompts(root, places)
   settings.timing = root.section("timing", readTiming)
@@ -61,23 +58,23 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   root.take("verify", .percentage, into: &settings.verify)
 
   settings.data = data ?? settings.data
-  if let models {
-    (settings.models, settings.endpoints) = (models.models, models.endpoints)
-    (settings.judge, settings.augmentor) = (models.judge, models.augmentor)
+  if hasModels {
     let conflict = settings.classifierConflict
-    if let classifier = models.classifier {
+    if let classifier = settings.classifier {
+      // The student keeps its precision.
+      let student = settings.models.student
       settings.useClassifier(classifier)
-      settings.models = models.models
+      settings.models.student = student
       // If the task is invalid, that has been reported.
       if let conflict, isTask == (settings.task != nil) {
         root.note(.conflict(conflict), "models")
       }
-    } else if models.hasDefaultStudent, conflict == nil {
+    } else if !namesStudent, conflict == nil {
       settings.useClassifier(ClassifierSettings())
     }
   }
   root.section("finetune") { readFineTuning($0, into: &settings) }
-  return models == nil || data == nil ? nil : settings
+  return hasModels && data != nil ? settings : nil
 }
 
 private func refuseInTask(_ section: Section, _ keys: String...) {
@@ -242,10 +239,10 @@ private func readFineTuning(_ section: Section, into settings: inout ClusterSett
     return readAugmentation(section, into: &settings.finetune.augmentation)
   }
   let (lora, isExternal) = (section.entry("lora"), settings.engine?.train != nil)
-  let isOff = lora?.node.scalar?.string == "false"
+  let isOff = section.written("lora") == "false"
   var defaults = ClusterSettings.finetuneDefault(seed: settings.method.seed)
   if settings.task != nil {
-    let trainable = section.entry("trainable")?.node.scalar?.string ?? defaults.trained.written
+    let trainable = section.written("trainable") ?? defaults.trained.written
     defaults = ClusterSettings.taskFinetuneDefault(
       seed: settings.method.seed,
       usesLoRA: lora == nil ? trainable == defaults.trained.written && !isExternal : !isOff)

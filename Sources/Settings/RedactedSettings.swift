@@ -32,13 +32,13 @@ extension ClusterSettings {
     lines.append("method: " + mapping(methodMembers + (task == nil ? competitiveMembers : [])))
     lines += ["filters:"] + filters.lines(commented: false)
     lines.append("max_new_tokens: " + mapping(maxTokens.members))
-    lines += ["pretrain:", text(of: pretrain)]
+    lines += ["pretrain:", block(pretrain.members)]
     if let steps = minSteps.pretrain { lines.append("  min_steps: \(steps)") }
     if let distillation = encoderDistillation {
       let teacher = distillation.teacher.hubName?.description ?? distillation.teacher.path
       lines += ["  encoder_teacher: \(quoted(teacher))", "  max_images: \(distillation.maxImages)"]
     }
-    lines += ["finetune:", text(of: finetune)]
+    lines += ["finetune:", block(finetune.members)]
     if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
     if classifier != nil {
       lines.append("  augmentation: " + mapping(finetune.augmentation.members))
@@ -61,7 +61,7 @@ extension ClusterSettings {
     if let prompts { lines.append("prompts: \(quoted(prompts))") }
     if let budget { lines.append("budget: \(budget)") }
     lines.append("verify: \(verify * 100) %")
-    lines.append("timing: " + timingText)
+    lines.append("timing: " + mapping(timing.members))
     lines += evaluations.isEmpty ? [] : ["evaluate:"] + evaluations
     let note =
       omitted.isEmpty
@@ -71,8 +71,8 @@ extension ClusterSettings {
 
   private func text(of role: ModelRole, _ omitted: inout [String]) -> String? {
     if role == .student, let classifier {
-      let encoders = classifier.encoders.map { quoted($0.description) }.joined(separator: ", ")
-      return mapping([("encoder", "[\(encoders)]"), ("precision", models.student.precisionName)])
+      let encoders = list(classifier.encoders.map(\.description))
+      return mapping([("encoder", encoders), ("precision", models.student.precisionName)])
     }
     guard let endpoint = endpoints[role] else {
       return model(of: role).map { model in
@@ -104,8 +104,7 @@ extension ClusterSettings {
   }
 
   private func text(of task: TaskSettings) -> String {
-    func list(_ texts: [String]) -> String { "[" + texts.map(quoted).joined(separator: ", ") + "]" }
-    return mapping([
+    mapping([
       ("prompt", quoted(task.definition.prompt)),
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
@@ -116,21 +115,22 @@ extension ClusterSettings {
   }
 
   private var dataText: String {
-    let roots = reading.imageRoots.map(quoted).joined(separator: ", ")
     let unpinned: Members = [
       ("instructions_per_image", reading.instructionsPerImage),
       ("max_invalid_fraction", reading.badRecords),
-      ("image_roots", roots.isEmpty ? nil : "[\(roots)]"),
+      ("image_roots", reading.imageRoots.isEmpty ? nil : list(reading.imageRoots)),
     ]
     return mapping(dataMembers(writingPaths: quoted) + unpinned)
   }
+}
 
-  private var timingText: String {
-    mapping([
-      ("heartbeat", timing.heartbeat.written), ("suspect_after", timing.suspectAfter.written),
-      ("gone_after", timing.goneAfter.written), ("lease", timing.lease.written),
-      ("first_step", timing.firstStep.written),
-    ])
+extension TimingSettings {
+  var members: Members {
+    [
+      ("heartbeat", heartbeat.written), ("suspect_after", suspectAfter.written),
+      ("gone_after", goneAfter.written), ("lease", lease.written),
+      ("first_step", firstStep.written),
+    ]
   }
 }
 
@@ -163,6 +163,15 @@ private func withoutTexts(_ object: String) -> String {
 func mapping(_ members: Members) -> String {
   let written = members.compactMap { key, value in value.map { "\(key): \($0)" } }
   return "{ " + written.joined(separator: ", ") + " }"
+}
+
+/// A mapping with one key on each line, indented.
+func block(_ members: Members) -> String {
+  members.map { "  \($0.key): \($0.value?.description ?? "")" }.joined(separator: "\n")
+}
+
+private func list(_ texts: [String]) -> String {
+  "[" + texts.map(quoted).joined(separator: ", ") + "]"
 }
 
 /// Quotes a string. A JSON string is also valid YAML.

@@ -21,17 +21,19 @@ final class ProblemLog {
 /// Looking up a key marks it as known, and `close` reports all other keys, so no separate list of
 /// known keys is needed.
 final class Section {
+  /// A value, with the line and the key path at which its problems are reported.
   struct Entry {
-    var line: Int
     var node: Node
+    var line: Int
+    var path: String
   }
 
   /// The path of this mapping, like `models.teacher`; empty for the whole file.
-  let path: String
-  let line: Int
+  private let path: String
+  private let line: Int
   let log: ProblemLog
-  private(set) var asked: [String] = []
-  private let entries: [(key: String, entry: Entry)]
+  private var asked: [String] = []
+  private let entries: [(key: String, line: Int, node: Node)]
   /// Replaces a mapping that is absent or invalid, so its own missing keys are not reported.
   private let isStandIn: Bool
 
@@ -40,24 +42,27 @@ final class Section {
     self.line = line
     self.log = log
     self.isStandIn = isStandIn
-    entries = mapping.map { key, value in
-      (key.scalar?.string ?? "?", Entry(line: key.mark?.line ?? line, node: value))
+    entries = mapping.map { key, value in (key.scalar?.string ?? "?", key.mark?.line ?? line, value)
     }
   }
 
-  func path(to key: String) -> String { path.isEmpty ? key : path + "." + key }
+  private func path(to key: String) -> String { path.isEmpty ? key : path + "." + key }
 
   /// The value of a key, if present. Marks the key as known.
   func entry(_ key: String) -> Entry? {
     if !asked.contains(key) { asked.append(key) }
-    return entries.first { $0.key == key }?.entry
+    return entries.first { $0.key == key }.map {
+      Entry(node: $0.node, line: $0.line, path: path(to: key))
+    }
   }
+
+  /// The text of a scalar as it is written; nil for anything else. Marks the key as known.
+  func written(_ key: String) -> String? { entry(key)?.node.scalar?.string }
 
   /// The value of an optional scalar; nil when it is absent or invalid. Invalid values are
   /// reported.
   func value<Value>(_ key: String, _ parser: ValueParser<Value>) -> Value? {
-    guard let entry = entry(key) else { return nil }
-    return read(entry.node, parser, line: entry.line, key: path(to: key))
+    entry(key).flatMap { read($0, parser) }
   }
 
   /// Reads a scalar into `place`, which keeps its default when the key is absent or invalid.
@@ -79,62 +84,38 @@ final class Section {
       if required { noteMissing(key, allowed: Self.allowed) }
       return reading(standIn(path: path(to: key), line: line))
     }
-    return section(entry.node, path: path(to: key), line: entry.line, reading)
+    return section(entry, reading)
   }
 
   /// Reads each mapping of the list under a key; an absent list is an empty one.
   func list<Value>(_ key: String, _ reading: (Section) -> Value) -> [Value] {
-    guard let entry = entry(key), !entry.node.isEmptyScalar else { return [] }
-    guard let items = entry.node.sequence else {
-      note(.badValue(given: entry.node.shortText, allowed: "a list of mappings"), key)
-      return []
-    }
-    return items.enumerated().map { index, item in
-      let line = item.mark?.line ?? entry.line
-      return section(item, path: path(to: key) + "[\(index)]", line: line, reading)
-    }
+    if entry(key)?.node.isEmptyScalar == true { return [] }
+    return items(key, allowed: "a list of mappings")?.map { section($0, reading) } ?? []
   }
 
   /// Reads the list of exactly `count` scalars under a key; nil when absent or invalid.
   func values<Value>(_ key: String, count: Int, _ parser: ValueParser<Value>) -> [Value]? {
-    guard let entry = entry(key) else { return nil }
     let allowed = "a list of \(count), each \(parser.allowed)"
-    guard let items = entry.node.sequence, items.count == count else {
-      note(.badValue(given: entry.node.shortText, allowed: allowed), key)
-      return nil
-    }
-    let values = items.enumerated().compactMap { index, item in
-      read(item, parser, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
-    }
-    return values.count == count ? values : nil
+    let values = items(key, count: count...count, allowed: allowed)?.compactMap { read($0, parser) }
+    return values?.count == count ? values : nil
   }
 
   /// Reads the list of strings under a key; empty when it is absent or invalid.
   func texts(_ key: String) -> [String] {
-    guard let entry = entry(key), !entry.node.isEmptyScalar else { return [] }
-    guard let items = entry.node.sequence else {
-      note(.badValue(given: entry.node.shortText, allowed: "a list of strings"), key)
-      return []
-    }
-    return items.enumerated().compactMap { index, item in
-      read(item, .text, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
-    }
+    if entry(key)?.node.isEmptyScalar == true { return [] }
+    return items(key, allowed: "a list of strings")?.compactMap { read($0, .text) } ?? []
   }
 
   /// Reads the list of words under a key, at least one; nil when absent or invalid.
   func words(_ key: String, of allowed: [String]) -> [String]? {
-    guard let entry = entry(key) else { return nil }
-    guard let items = entry.node.sequence, !items.isEmpty else {
-      let words = "a list of one or more of: " + allowed.joined(separator: ", ")
-      note(.badValue(given: entry.node.shortText, allowed: words), key)
-      return nil
-    }
-    let words = items.enumerated().compactMap { index, item -> String? in
-      if let word = item.scalar?.string, allowed.contains(word) { return word }
+    let expected = "a list of one or more of: " + allowed.joined(separator: ", ")
+    guard let items = items(key, count: 1...Int.max, allowed: expected) else { return nil }
+    let words = items.compactMap { item -> String? in
+      if let word = item.node.scalar?.string, allowed.contains(word) { return word }
+      let given = item.node.shortText
       let kind = SettingsProblem.Kind.unknownWord(
-        given: item.shortText, nearest: nearest(to: item.shortText, among: allowed),
-        allowed: allowed)
-      log.note(kind, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
+        given: given, nearest: nearest(to: given, among: allowed), allowed: allowed)
+      log.note(kind, line: item.line, key: item.path)
       return nil
     }
     return words.count == items.count ? words : nil
@@ -142,17 +123,17 @@ final class Section {
 
   /// Reports a problem at the line of its key, or of the section when the key is absent.
   func note(_ kind: SettingsProblem.Kind, _ key: String) {
-    log.note(kind, line: entries.first { $0.key == key }?.entry.line ?? line, key: path(to: key))
+    log.note(kind, line: entries.first { $0.key == key }?.line ?? line, key: path(to: key))
   }
 
   /// Reports unknown keys.
   func close() {
-    for (key, entry) in entries where !asked.contains(key) {
+    for (key, line, _) in entries where !asked.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
         nearest: nearest(to: key, among: asked), allowed: asked)
       // Without a space after the colon, the value, perhaps a secret, is part of the key.
       let name = String(key.prefix { $0 != ":" })
-      log.note(kind, line: entry.line, key: path(to: name == key ? key : name + ":…"))
+      log.note(kind, line: line, key: path(to: name == key ? key : name + ":…"))
     }
   }
 
@@ -166,27 +147,42 @@ final class Section {
     Section([:], path: path, line: line, log: log, isStandIn: true)
   }
 
-  private func section<Value>(
-    _ node: Node, path: String, line: Int, _ reading: (Section) -> Value
-  ) -> Value {
-    guard let mapping = node.isEmptyScalar ? [:] : node.mapping else {
-      let kind = SettingsProblem.Kind.badValue(given: node.shortText, allowed: Self.allowed)
-      log.note(kind, line: line, key: path)
-      return reading(standIn(path: path, line: line))
+  private func section<Value>(_ entry: Entry, _ reading: (Section) -> Value) -> Value {
+    guard let mapping = entry.node.isEmptyScalar ? [:] : entry.node.mapping else {
+      refuse(entry, allowed: Self.allowed)
+      return reading(standIn(path: entry.path, line: entry.line))
     }
-    let section = Section(mapping, path: path, line: line, log: log)
+    let section = Section(mapping, path: entry.path, line: entry.line, log: log)
     let value = reading(section)
     section.close()
     return value
   }
 
-  private func read<Value>(_ node: Node, _ parser: ValueParser<Value>, line: Int, key: String)
-    -> Value?
+  /// The items of the list under a key; nil when it is absent or invalid.
+  private func items(_ key: String, count: ClosedRange<Int> = 0...Int.max, allowed: String)
+    -> [Entry]?
   {
-    if let text = node.scalar?.string, let value = parser.read(text) { return value }
-    let given = node.scalar.flatMap { parser.redacted?($0.string) } ?? node.shortText
-    log.note(.badValue(given: given, allowed: parser.allowed), line: line, key: key)
+    guard let entry = entry(key) else { return nil }
+    guard let items = entry.node.sequence, count.contains(items.count) else {
+      refuse(entry, allowed: allowed)
+      return nil
+    }
+    return items.enumerated().map { index, item in
+      Entry(node: item, line: item.mark?.line ?? entry.line, path: entry.path + "[\(index)]")
+    }
+  }
+
+  private func read<Value>(_ entry: Entry, _ parser: ValueParser<Value>) -> Value? {
+    let text = entry.node.scalar?.string
+    if let value = text.flatMap(parser.read) { return value }
+    refuse(entry, shownAs: text.flatMap { parser.redacted?($0) }, allowed: parser.allowed)
     return nil
+  }
+
+  /// Reports an invalid value.
+  func refuse(_ entry: Entry, shownAs shown: String? = nil, allowed: String) {
+    let given = shown ?? entry.node.shortText
+    log.note(.badValue(given: given, allowed: allowed), line: entry.line, key: entry.path)
   }
 }
 

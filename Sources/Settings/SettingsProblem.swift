@@ -40,23 +40,23 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   private var explanation: String {
     switch kind {
     case .syntax(let problem): "invalid YAML: \(problem)"
-    case .unknownKey(let nearest, let allowed):
-      "unknown key" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
-        + " allowed here: \(allowed.joined(separator: ", "))"
+    case .unknownKey(let nearest, let allowed): "unknown key" + hint(nearest, allowed)
     case .duplicateKey: "duplicate key; keep one"
     case .missing(let allowed): "missing; expected \(allowed)"
     case .badValue(let given, let allowed): "invalid value '\(given)'; expected \(allowed)"
     case .unknownWord(let given, let nearest, let allowed):
-      "unknown '\(given)'" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
-        + " allowed here: \(allowed.joined(separator: ", "))"
+      "unknown '\(given)'" + hint(nearest, allowed)
     case .conflict(let problem): problem
     case .prompt(let error): "\(error)"
-    case .unknownPrompt(let nearest, let allowed):
-      "unknown prompt name" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
-        + " allowed here: \(allowed.joined(separator: ", "))"
+    case .unknownPrompt(let nearest, let allowed): "unknown prompt name" + hint(nearest, allowed)
     case .unreadable(let reason): "cannot be read: \(reason)"
     case .notFound(let path): "there is no file or folder '\(path)'"
     }
+  }
+
+  private func hint(_ nearest: String?, _ allowed: [String]) -> String {
+    (nearest.map { "; did you mean '\($0)'?" } ?? ";")
+      + " allowed here: \(allowed.joined(separator: ", "))"
   }
 }
 

@@ -3,7 +3,6 @@ public import Domain
 import Foundation
 import Schemas
 public import Tasks
-import Yams
 
 /// `task:` in `cluster.yaml`: one prompt for every image of `data.images`.
 public struct TaskSettings: Hashable, Sendable {
@@ -14,14 +13,9 @@ public struct TaskSettings: Hashable, Sendable {
     /// The student is not changed, and keeps its tiles.
     case original
     /// A vision-language model is shrunk to fewer pixels than one tile has, and limited to more.
-    case pixels(Int)
-    /// The same, but images lose their blank margins, are padded instead of stretched, or both:
+    /// Images may also lose their blank margins, be padded instead of stretched, or both:
     /// `512:trimmed:padded`.
-    case adjusted(Int, trims: Bool, pads: Bool)
-
-    public init(side: Int, trims: Bool, pads: Bool) {
-      self = trims || pads ? .adjusted(side, trims: trims, pads: pads) : .pixels(side)
-    }
+    case pixels(Int, trims: Bool = false, pads: Bool = false)
 
     public init?(_ text: String) {
       if let named = [Self.auto, .original].first(where: { $0.description == text }) {
@@ -31,18 +25,12 @@ public struct TaskSettings: Hashable, Sendable {
       guard let parts = text.wholeMatch(of: /(\d+)(:trimmed)?(:padded)?/), let side = Int(parts.1),
         (1...16_384).contains(side)
       else { return nil }
-      self.init(side: side, trims: parts.2 != nil, pads: parts.3 != nil)
+      self = .pixels(side, trims: parts.2 != nil, pads: parts.3 != nil)
     }
 
-    public var side: Int? {
-      switch self {
-      case .auto, .original: nil
-      case .pixels(let pixels), .adjusted(let pixels, _, _): pixels
-      }
-    }
-
-    public var trims: Bool { if case .adjusted(_, true, _) = self { true } else { false } }
-    public var pads: Bool { if case .adjusted(_, _, true) = self { true } else { false } }
+    public var side: Int? { if case .pixels(let side, _, _) = self { side } else { nil } }
+    public var trims: Bool { if case .pixels(_, true, _) = self { true } else { false } }
+    public var pads: Bool { if case .pixels(_, _, true) = self { true } else { false } }
     public var isAdjusted: Bool { trims || pads }
 
     /// As the limit on a teacher's images; nil for none. `auto` is 512 pixels for answers that are
@@ -55,8 +43,7 @@ public struct TaskSettings: Hashable, Sendable {
       switch self {
       case .auto: "auto"
       case .original: "original"
-      case .pixels(let pixels), .adjusted(let pixels, _, _):
-        "\(pixels)" + (trims ? ":trimmed" : "") + (pads ? ":padded" : "")
+      case .pixels(let side, _, _): "\(side)" + (trims ? ":trimmed" : "") + (pads ? ":padded" : "")
       }
     }
   }
@@ -164,9 +151,9 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   var task = TaskSettings(
     ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
   task.labels =
-    section.entry("labels")?.node.scalar == nil
+    section.written("labels") == nil
     ? places.paths(section, "labels") : [places.path(section, "labels")].compactMap(\.self)
-  let isNone = section.entry("max_teacher_requests")?.node.scalar?.string == "0"
+  let isNone = section.written("max_teacher_requests") == "0"
   section.take(
     "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
     into: &task.maxTeacherRequests)

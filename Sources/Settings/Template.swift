@@ -141,12 +141,12 @@ extension ClusterSettings {
     # encoder_teacher: a model whose image tokens a shrunk student learns to reproduce, instead of
     #   captions: docs/models.md.
     pretrain:
-    \(text(of: pretrain))
+    \(block(pretrain.members))
 
     # Fine-tuning in each iteration. With lora, LoRA adapters are trained instead of the language
     # model's weights and merged at the end; this requires trainable: projector-and-language.
     finetune:
-    \(text(of: finetune))
+    \(block(finetune.members))
     \(commentedLoRA)
 
     # A folder of files that override the built-in prompts: judge.txt, preference.txt,
@@ -174,11 +174,7 @@ extension ClusterSettings {
     # lease: a job is reassigned unless its worker renews the lease within this time.
     # first_step: the timeout of the first step of a training run.
     timing:
-      heartbeat: \(timing.heartbeat.written)
-      suspect_after: \(timing.suspectAfter.written)
-      gone_after: \(timing.goneAfter.written)
-      lease: \(timing.lease.written)
-      first_step: \(timing.firstStep.written)
+    \(block(timing.members))
 
     # Benchmarks, evaluated after projector pretraining and after every iteration.
     # name: \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")) (a VLMEvalKit .tsv)
@@ -192,10 +188,6 @@ extension ClusterSettings {
   private func lines(of model: ModelSettings, key: String) -> String {
     "  \(key): { path: \(model.path), chat_template: \(model.chatTemplateName),"
       + " precision: \(model.precisionName) }"
-  }
-
-  func text(of arguments: TrainingArguments) -> String {
-    arguments.members.map { "  \($0.key): \($0.value?.description ?? "")" }.joined(separator: "\n")
   }
 
   private var commentedLoRA: String {

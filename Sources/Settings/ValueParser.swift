@@ -6,17 +6,7 @@ struct ValueParser<Value>: Sendable {
   var allowed: String
   var read: @Sendable (String) -> Value?
   /// What an error message shows of an invalid value that may contain a secret.
-  private(set) var redacted: (@Sendable (String) -> String)?
-
-  init(allowed: String, read: @escaping @Sendable (String) -> Value?) {
-    (self.allowed, self.read) = (allowed, read)
-  }
-
-  func redacting(_ redacted: @escaping @Sendable (String) -> String) -> ValueParser {
-    var parser = self
-    parser.redacted = redacted
-    return parser
-  }
+  var redacted: (@Sendable (String) -> String)?
 }
 
 extension ValueParser<String> {

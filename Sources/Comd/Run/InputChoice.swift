@@ -266,7 +266,7 @@ private struct InputChoice: Sendable {
     _ trainer: Trainer
   ) throws -> InputTrial.Input {
     let (processor, encoder) = (processor(side: side, pads: pads), try PromptEncoder(trainer.model))
-    let shown = TaskSettings.Resolution(side: halves ? side / 2 : side, trims: trims, pads: pads)
+    let shown = TaskSettings.Resolution.pixels(halves ? side / 2 : side, trims: trims, pads: pads)
     let name = "--resolution \(shown)"
     let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
     let losses = try examples.enumerated().map { number, example in

@@ -104,7 +104,7 @@ extension ClusterSettings {
     }
     var encoders: [ClassifierSettings.Encoder] = []
     for var encoder in classifier?.encoders ?? [] {
-      if case .pixels(let pixels) = task?.resolution { encoder.pixels = pixels }
+      if let pixels = task?.resolution.side { encoder.pixels = pixels }
       if var name = encoder.hubName {
         let fact = "commit_\(name)"
         name.revision = try store?.fact(fact) ?? name.revision
