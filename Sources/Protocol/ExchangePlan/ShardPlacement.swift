@@ -26,10 +26,10 @@ public func rankOwners(virtualRanks: Int, paces: [Double]) -> [Int] {
   precondition(paces.allSatisfy { $0 > 0 && $0.isFinite }, "paces above 0 expected")
   // The times at which some member could finish one more rank.
   let ends = paces.flatMap { pace in (1...virtualRanks).map { Double($0) * pace } }.sorted()
-  let first =
-    ends.first { end in
-      rankCaps(virtualRanks: virtualRanks, paces: paces, end: end).reduce(0, +) >= virtualRanks
-    } ?? ends[ends.count - 1]
+  let earliest = ends.indices.dropLast().partitioningIndex {
+    rankCaps(virtualRanks: virtualRanks, paces: paces, end: ends[$0]).reduce(0, +) >= virtualRanks
+  }
+  let first = ends[earliest]
   var best: (owners: [Int], excess: Double)?
   for end in [first] + laterEnds(than: first, among: ends) {
     let caps = rankCaps(virtualRanks: virtualRanks, paces: paces, end: end)

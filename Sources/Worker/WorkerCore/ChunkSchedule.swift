@@ -216,10 +216,17 @@ public struct ChunkSchedule: Sendable {
 
   /// The longest-overdue chunk that was requested from another source.
   private func lateChunk(_ has: ChunkSet, at now: Moment) -> Int? {
-    let late = sources.values.flatMap(\.asked).filter { chunk, since in
-      now - since >= latenessMin && askedOf[chunk] == 1 && has.contains(chunk) && wants(chunk)
+    var latest: (chunk: Int, since: Moment)?
+    for (_, state) in sources {
+      for (chunk, since) in state.asked
+      where now - since >= latenessMin && askedOf[chunk] == 1 && has.contains(chunk)
+        && !here.contains(chunk)
+      {
+        if let known = latest, (known.since, known.chunk) <= (since, chunk) { continue }
+        latest = (chunk, since)
+      }
     }
-    return late.min { ($0.value, $0.key) < ($1.value, $1.key) }?.key
+    return latest?.chunk
   }
 }
 
@@ -234,19 +241,33 @@ private struct Order {
   init(of count: Int, seed: UInt64) {
     self.count = count
     guard count > 1 else {
-      (start, self.step, self.inverse) = (0, 1, 1)
+      (start, step, inverse) = (0, 1, 1)
       return
     }
     start = Int(seed % UInt64(count))
     var step = max(1, Int(seed / UInt64(count) % UInt64(count)))
-    // Only a number that is coprime to `count` has an inverse.
-    func inverse(of number: Int) -> Int? { (1..<count).first { $0 * number % count == 1 } }
-    while inverse(of: step) == nil { step = step % (count - 1) + 1 }
+    var inverse = Order.inverse(of: step, modulo: count)
+    while inverse == nil {
+      step = step % (count - 1) + 1
+      inverse = Order.inverse(of: step, modulo: count)
+    }
     self.step = step
-    self.inverse = inverse(of: step) ?? 1
+    self.inverse = inverse ?? 1
   }
 
   func chunk(at place: Int) -> Int { (start + place * step) % count }
 
   func place(of chunk: Int) -> Int { (chunk - start + count) % count * inverse % count }
+
+  /// By the extended Euclidean algorithm; nil if the numbers have a common divisor.
+  private static func inverse(of number: Int, modulo count: Int) -> Int? {
+    var (remainder, next) = (count, number)
+    var (factor, nextFactor) = (0, 1)
+    while next != 0 {
+      let quotient = remainder / next
+      (remainder, next) = (next, remainder - quotient * next)
+      (factor, nextFactor) = (nextFactor, factor - quotient * nextFactor)
+    }
+    return remainder == 1 ? (factor + count) % count : nil
+  }
 }

@@ -2,7 +2,6 @@ import Domain
 import ExchangePlan
 import Foundation
 import Kernels
-import Transformer
 
 /// The gradient sums that this member computes in one step, and the vectors that hold them.
 struct RankSums {

@@ -1,3 +1,5 @@
+import ModelTypes
+
 /// A tree of cached prompt prefixes: a node is a KV cache page, and its ancestors are the pages
 /// before it.
 ///

@@ -1,4 +1,5 @@
 public import Formats
+import ModelTypes
 import Schemas
 
 /// The bytes of a tokenizer's text tokens, sorted so that those with a common prefix are adjacent.

@@ -1,4 +1,5 @@
 import Kernels
+import ModelTypes
 
 /// Memory in which a gradient is computed: a vector, or, if all samples fit into one pass, scratch
 /// memory that the layers of the language model use one after the other.
