@@ -37,10 +37,8 @@ struct WorkerConnections {
   mutating func receive(_ event: ServerEvent) -> Received? {
     switch event {
     case .message(let incoming): return receive(incoming)
-    case .undeliverable(let connection, _):
-      _ = forget(connection)
-      return nil
-    case .closed(let connection): return forget(connection).map { .disconnected($0) }
+    case .undeliverable(let connection, _), .closed(let connection):
+      return forget(connection).map { .disconnected($0) }
     }
   }
 

@@ -140,6 +140,24 @@ struct ClusterLoopTests {
     await control.close(client)
   }
 
+  @Test("learns once that a worker is disconnected, also if a failed send comes before the close")
+  func undeliverable() async throws {
+    let control = try Control()
+    var connections = WorkerConnections(control.server, log: Logger(label: "test"))
+    let client = try await control.connect(worker.name)
+    try client.send([Frame(encode(try hello(worker)))])
+    let incoming = try #require(await control.server.events.next())
+    _ = connections.receive(incoming)
+    guard case .message(let message) = incoming,
+      case .disconnected(worker) = connections.receive(.undeliverable(message.connection, [])),
+      connections.receive(.closed(message.connection)) == nil
+    else {
+      Issue.record("not reported exactly once")
+      return
+    }
+    await control.close(client)
+  }
+
   @Test("sends no messages if their transaction fails to commit")
   func nothingUncommitted() async throws {
     let control = try Control()
