@@ -62,7 +62,7 @@ func move(_ path: String, to final: String) throws {
 }
 
 /// Calls fsync on a folder, which makes its entries durable.
-func synchronizeFolder(_ path: String) throws {
+package func synchronizeFolder(_ path: String) throws {
   let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
   guard descriptor >= 0 else { throw posixError(path) }
   defer { close(descriptor) }

@@ -26,6 +26,7 @@ struct Spool {
   static let compactionBytes = 4 << 20
 
   let path: String
+  private var folder: String { URL(filePath: path).deletingLastPathComponent().path }
   private var file: FileHandle
   private var fileBytes = 0
   private var pendingBytes = 0
@@ -49,6 +50,7 @@ struct Spool {
       fileBytes = replay(bytes)
       try file.truncate(atOffset: UInt64(fileBytes))
       try file.seekToEnd()
+      try synchronizeFolder(folder)
     } catch let error as BlobError {
       throw error
     } catch {
@@ -120,6 +122,7 @@ struct Spool {
       try fresh.synchronize()
       try fresh.seekToEnd()
       guard rename(temporary, path) == 0 else { throw CocoaError(.fileWriteUnknown) }
+      try synchronizeFolder(folder)
       try file.close()
       file = fresh
     } catch {
