@@ -95,7 +95,10 @@ final class BlobCache: Sendable {
   /// Stores a copy of a file that this worker produced.
   func put(file: String) throws -> Digest {
     let blob = try folder.put(file: file)
-    try evictUnused(for: blob, bytes: folder.size(blob) ?? 0)
+    do { try evictUnused(for: blob, bytes: folder.size(blob) ?? 0) } catch {
+      try remove(blob)
+      throw error
+    }
     return blob
   }
 

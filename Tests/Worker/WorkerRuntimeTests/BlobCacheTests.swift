@@ -72,6 +72,9 @@ struct BlobCacheTests {
     let cache = try BlobCache(path: folder.path, bytesMax: 99, log: silent)
     let error = #expect(throws: BlobTransferError.self) { try cache.put(bytes(1)) }
     #expect("\(error!)".contains("--cache"))
+    let other = try TemporaryFolder()
+    try Data(bytes(1)).write(to: URL(filePath: other.path + "/file"))
+    #expect(throws: BlobTransferError.self) { try cache.put(file: other.path + "/file") }
     #expect(try cache.folder.contents().isEmpty)
   }
 
