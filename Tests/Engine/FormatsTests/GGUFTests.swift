@@ -72,7 +72,7 @@ struct GGUFTests {
     #expect(file.metadata["general.architecture"] == .string("llama"))
     #expect(file.metadata["test.unsigned"] == .integer(4_000_000_000))
     #expect(file.metadata["test.signed"] == .integer(-5))
-    #expect(try file.float("test.float", default: nil) == 1e-5)
+    #expect(try file.float("test.float", default: nil, in: 0...1) == 1e-5)
     #expect(file.metadata["test.bool"] == .bool(true))
     #expect(file.metadata["test.text"] == .string("grüße 你好"))
     #expect(file.metadata["test.strings"] == .strings(["a", "", "ж"]))
@@ -220,6 +220,21 @@ struct GGUFTests {
     #expect(error([31], type: 2)?.problem == .malformed(found: "shape [31]"))
     #expect(error([8], type: 5)?.problem == .unsupported(found: "ggml type 5"))
     #expect(error([1, 1, 1, 1, 1, 1, 1, 1, 1])?.problem == .malformed(found: "9 dimensions"))
+
+    var empty = Builder(tensors: 1)
+    empty.addTensor("t", [0], type: 0, offset: 0)
+    #expect(empty.error()?.subject == "tensor t", "the file ends before its data would start")
+  }
+
+  @Test("with a base of RoPE that is out of range is rejected", arguments: [0, 3e38])
+  func ropeBase(value: Float) throws {
+    var bytes = try fixtureBytes("llama.gguf")
+    let key = "llama.rope.freq_base"
+    let type = try #require(bytes.firstRange(of: key.utf8)).upperBound
+    let stored = withUnsafeBytes(of: value) { Array($0) }
+    bytes.replaceSubrange(type + 4..<type + 8, with: stored)
+    let file = try GGUFFile(bytes: bytes, name: "x.gguf")
+    #expect(formatError { _ = try file.decoderConfig() }?.subject == "key " + key)
   }
 
   @Test("with an unsupported quantization opens, and fails only for that tensor")

@@ -31,7 +31,7 @@ public struct GenerationConfig: Hashable, Sendable {
     for (name, key) in Self.ggufKeys {
       if let number = try? file.integer(key, in: 0...Int(Int32.max)) {
         members.append(JSONMember(name: name, value: .int(number)))
-      } else if let number = try? file.float(key, default: nil), number.isFinite {
+      } else if let number = try? file.float(key, default: nil, in: 0...1e6) {
         members.append(JSONMember(name: name, value: .number(number)))
       }
     }

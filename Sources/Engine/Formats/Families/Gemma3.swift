@@ -89,7 +89,7 @@ private func readGGUF(_ file: GGUFFile, _ decoder: inout DecoderConfig) throws(F
   if layers.isEmpty { return }
   decoder.window = SlidingWindow(
     size: try file.integer("gemma3.attention.sliding_window", in: 1...1 << 30), layers: layers,
-    ropeBase: try file.float("gemma3.rope.freq_base_swa", default: 10_000))
+    ropeBase: try file.float("gemma3.rope.freq_base_swa", default: 10_000, in: SizeLimits.ropeBase))
 }
 
 private func ggufKeys(_ decoder: DecoderConfig) throws(FormatError) -> [String: GGUFValue] {

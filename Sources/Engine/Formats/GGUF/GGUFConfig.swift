@@ -63,8 +63,8 @@ extension GGUFFile {
       intermediateSize: try integer("\(name).feed_forward_length", in: SizeLimits.rows),
       layerCount: layers, headCount: heads, keyValueHeadCount: keyValueHeads, headSize: headSize,
       contextLength: try integer("\(name).context_length", in: sizes),
-      normEpsilon: try float("\(name).attention.layer_norm_rms_epsilon", default: nil),
-      ropeBase: try float("\(name).rope.freq_base", default: architecture.gguf.ropeBase),
+      normEpsilon: try float("\(name).attention.layer_norm_rms_epsilon", default: nil, in: 0...1),
+      ropeBase: try float("\(name).rope.freq_base", default: architecture.gguf.ropeBase, in: SizeLimits.ropeBase),
       ropeScaling: try ropeScaling(name, headSize: headSize),
       queryKeyValueBias: tensors.contains("blk.0.attn_q.bias"),
       attentionOutputBias: tensors.contains("blk.0.attn_output.bias"),
@@ -98,7 +98,8 @@ extension GGUFFile {
     guard metadata[key] != nil else { return .none }
     switch try string(key) {
     case "none": return .none
-    case "linear": return .linear(factor: try float("\(name).rope.scaling.factor", default: 1))
+    case "linear":
+      return .linear(factor: try float("\(name).rope.scaling.factor", default: 1, in: 1e-3...1e6))
     case let other:
       throw failure(key, .unsupported(found: "\"\(other)\""), expected: "none or linear")
     }
@@ -133,16 +134,15 @@ extension GGUFFile {
 
   /// Reads a float that was stored as f32 as the decimal number that was meant: 1e-05 and not
   /// 9.999999747378752e-06.
-  func float(_ key: String, default fallback: Double?) throws(FormatError) -> Double {
-    switch metadata[key] {
-    case .float(let value) where value.isFinite && value >= 0:
+  func float(
+    _ key: String, default fallback: Double?, in allowed: ClosedRange<Double>
+  ) throws(FormatError) -> Double {
+    if case .float(let value) = metadata[key], allowed.contains(value) {
       return Double("\(Float(value))") ?? value
-    case .some(let other):
-      throw failure(key, .malformed(found: other.kind), expected: "a finite, non-negative float")
-    case nil:
-      guard let fallback else { throw failure(key, .missing, expected: "a float") }
-      return fallback
     }
+    let expected = "a float from \(allowed.lowerBound) to \(allowed.upperBound)"
+    guard metadata[key] == nil, let fallback else { throw unexpected(key, expected: expected) }
+    return fallback
   }
 
   func token(_ key: String) throws(FormatError) -> Int32? {

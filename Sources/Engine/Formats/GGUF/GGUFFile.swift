@@ -121,7 +121,7 @@ private func readTensors(
     }
     let has = UInt64(max(0, reader.file.count - dataStart))
     let (end, overflow) = header.offset.addingReportingOverflow(UInt64(size))
-    guard !overflow && end <= has else {
+    guard !overflow, end <= has, dataStart <= reader.file.count else {
       throw reader.failure(
         subject, .truncated(needsBytes: overflow ? .max : end, hasBytes: has),
         expected: "the data of every tensor")
