@@ -143,7 +143,7 @@ public struct ModelHub: Sendable {
     let hasOneFile = all.contains { $0.path == "model.safetensors" }
     let files = all.filter { file in
       if hasOneFile, file.isWeights || file.path.hasSuffix(".index.json") {
-        return file.path == "model.safetensors"
+        return ["model.safetensors", AdapterConfig.weightsName].contains(file.path)
       }
       return file.isWeights || modelMetadataFiles.contains(file.path)
         || isWhole && file.isSupplement
