@@ -15,11 +15,11 @@ public func childEnvironment(
   running commands: [String] = [], keys: Set<String> = [],
   from own: [String: String] = ProcessInfo.processInfo.environment
 ) -> [String: String] {
-  own.filter { name, _ in
+  let mentioned = commands.flatMap { $0.matches(of: /\$\{?(\w+)/).map { String($0.1) } }
+  return own.filter { name, _ in
     if keys.contains(name) { return false }
     if commands.isEmpty { return isSystemVariable(name) && !suggestsSecret(name) }
-    return !suggestsSecret(name)
-      || commands.contains { $0.contains("$\(name)") || $0.contains("${\(name)") }
+    return !suggestsSecret(name) || mentioned.contains(name)
   }
 }
 

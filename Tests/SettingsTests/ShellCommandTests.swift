@@ -76,4 +76,11 @@ struct ChildEnvironmentTests {
         "WANDB_API_KEY",
       ])
   }
+
+  @Test("has no secret whose name only begins one that the command mentions")
+  func prefix() {
+    let own = ["HF_TOKEN": "t", "HF_TOKEN_FILE": "f", "PGPASSWORD": "pw"]
+    let found = childEnvironment(running: ["serve $HF_TOKEN_FILE ${PGPASSWORD:-}"], from: own)
+    #expect(found.keys.sorted() == ["HF_TOKEN_FILE", "PGPASSWORD"])
+  }
 }
