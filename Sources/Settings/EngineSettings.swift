@@ -21,11 +21,8 @@ public struct EngineSettings: Hashable, Sendable {
   /// Reads only the `engine` section of a config file such as `cluster.yaml`.
   public static func load(file: String) throws(SettingsError) -> EngineSettings {
     let log = ProblemLog(file: file)
-    let text = try? String(contentsOfFile: file, encoding: .utf8)
-    if text == nil { log.note(.notFound(path: file), line: 0, key: "") }
-    let engine = text.flatMap { compose($0, log: log) }.flatMap { root in
-      root.section("engine", required: true, readEngine)
-    }
+    let root = compose(try readConfig(file), log: log)
+    let engine = root?.section("engine", required: true, readEngine)
     guard let engine, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
     return engine
   }

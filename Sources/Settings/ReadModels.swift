@@ -105,9 +105,8 @@ private func readEndpoint(_ section: Section, _ places: PathResolver, _ task: Ta
 {
   let url = section.required("endpoint", .serverURL)
   let name = section.required("model", .text)
-  guard let url, let name else { return nil }
-  var endpoint = EndpointSettings(url: url, model: name)
-  if case .file(let path) = KeySource(written: url) {
+  var endpoint = EndpointSettings(url: url ?? "", model: name ?? "")
+  if case .file(let path) = KeySource(written: endpoint.url) {
     endpoint.url = "file:" + places.resolved(path)
   }
   if let key = section.value("api_key", .keySource) {
@@ -125,7 +124,7 @@ private func readEndpoint(_ section: Section, _ places: PathResolver, _ task: Ta
       return input.flatMap { input in output.map { TokenPrice(input: input, output: $0) } }
     }
   }
-  return endpoint
+  return url == nil || name == nil ? nil : endpoint
 }
 
 extension ValueParser<String> {

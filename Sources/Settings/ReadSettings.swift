@@ -12,28 +12,13 @@ extension ClusterSettings {
     FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
   }
 
-  /// The maximum size of a config file.
-  static let fileBytesMax = 1 << 20
-
   /// Loads and validates a config file; relative paths are resolved against the file's folder.
   ///
   /// - Throws: all problems at once, each with its line, its key and the allowed values.
   public static func load(
     file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> ClusterSettings {
-    func failure(_ kind: SettingsProblem.Kind) -> SettingsError {
-      SettingsError(problems: [SettingsProblem(file: file, line: 0, key: "", kind: kind)])
-    }
-    guard isFile(file) || !FileManager.default.fileExists(atPath: file) else {
-      throw failure(.unreadable("a file is expected"))
-    }
-    guard let handle = try? FileHandle(forReadingFrom: URL(fileURLWithPath: file)),
-      let data = try? handle.read(upToCount: fileBytesMax + 1) ?? Data()
-    else { throw failure(.notFound(path: file)) }
-    guard data.count <= fileBytesMax, let text = String(data: data, encoding: .utf8) else {
-      throw failure(.syntax("expected UTF-8 text of at most \(fileBytesMax) bytes"))
-    }
-    return try parse(text, file: file, inputs: inputs)
+    try parse(readConfig(file), file: file, inputs: inputs)
   }
 
   /// Parses and validates the text of a config file. `file` appears in error messages, and relative
@@ -52,10 +37,41 @@ extension ClusterSettings {
   }
 }
 
+/// The maximum size of a config file.
+private let fileBytesMax = 1 << 20
+
+func readConfig(_ file: String) throws(SettingsError) -> String {
+  func failure(_ kind: SettingsProblem.Kind) -> SettingsError {
+    SettingsError(problems: [SettingsProblem(file: file, line: 0, key: "", kind: kind)])
+  }
+  guard isFile(file) || !FileManager.default.fileExists(atPath: file) else {
+    throw failure(.unreadable("a file is expected"))
+  }
+  guard let handle = try? FileHandle(forReadingFrom: URL(fileURLWithPath: file)),
+    let data = try? handle.read(upToCount: fileBytesMax + 1) ?? Data()
+  else { throw failure(.notFound(path: file)) }
+  guard data.count <= fileBytesMax, let text = String(data: data, encoding: .utf8) else {
+    throw failure(.syntax("expected UTF-8 text of at most \(fileBytesMax) bytes"))
+  }
+  return text
+}
+
+/// Whether the values and their bytes fit in `left`. YAML aliases can double them with each line.
+private func fits(_ node: Node, in left: inout Int) -> Bool {
+  left -= 1 + (node.scalar?.string.utf8.count ?? 0)
+  let children = node.mapping?.flatMap { [$0.key, $0.value] } ?? node.sequence.map(Array.init) ?? []
+  return left >= 0 && children.allSatisfy { fits($0, in: &left) }
+}
+
 /// The file's top-level mapping; logs the reason and returns nil if there is none.
 func compose(_ text: String, log: ProblemLog) -> Section? {
   do {
     let node = try Yams.compose(yaml: text)
+    var left = fileBytesMax
+    if let node, !fits(node, in: &left) {
+      log.note(.syntax("its aliases expand to more than \(fileBytesMax) bytes"), line: 0, key: "")
+      return nil
+    }
     if let mapping = node?.mapping { return Section(mapping, path: "", line: 1, log: log) }
     let given = node?.shortText ?? "nothing"
     log.note(.badValue(given: given, allowed: "a mapping of keys to values"), line: 1, key: "")

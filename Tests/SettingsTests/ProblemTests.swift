@@ -36,6 +36,28 @@ struct ProblemTests {
     #expect(found.first?.line == 7)
   }
 
+  @Test("an endpoint without a model does not make its other keys unknown")
+  func endpointWithoutModel() {
+    let teacher = "{ endpoint: 'http://h/v1', api_key: env:KEY, max_concurrency: 2 }"
+    let found = problems(least.replacing("{ path: t }", with: teacher))
+    #expect(found.map(\.key) == ["models.teacher.model"])
+  }
+
+  @Test("aliases that double the size with each line are refused")
+  func aliases() {
+    let doubling = (1...40).map { "a\($0): &a\($0) [*a\($0 - 1), *a\($0 - 1)]" }
+    let body = "{ a0: &a0 \(String(repeating: "x", count: 99)), \(doubling.joined(separator: ", ")) }"
+    let teacher = "{ endpoint: 'http://h/v1', model: m, extra_body: \(body) }"
+    let found = problems(least.replacing("{ path: t }", with: teacher))
+    #expect(found.map(\.kind) == [.syntax("its aliases expand to more than 1048576 bytes")])
+  }
+
+  @Test("an engine's file that is a folder is refused as a run's is")
+  func engineFile() {
+    let error = #expect(throws: SettingsError.self) { try EngineSettings.load(file: "/") }
+    #expect(error?.problems.map(\.kind) == [.unreadable("a file is expected")])
+  }
+
   @Test("a duplicate key is an error at the line of the mapping's key")
   func duplicate() {
     let found = problems(adding: "run: a\ntiming: {}\nrun: b\n")
