@@ -3,37 +3,24 @@ import Domain
 /// Selects image-caption pairs for projector pretraining so that many noun phrases are covered and
 /// none dominates.
 ///
-/// Call `add` for every caption in order, then `select`. Memory is four bytes per phrase in a
-/// caption and one copy of every distinct phrase, so millions of captions fit.
+/// Call `add` for every caption in order, then `select`. Memory is an `Int32` per phrase in a
+/// caption and one entry for every distinct phrase, so millions of captions fit.
 ///
 /// - Source: Li et al. 2024, section 3.2; Liu et al. 2023, appendix on CC3M.
 public struct CaptionFilter: Sendable {
-  private var numbers: [String: Int32] = [:]
-  private var names: [String] = []
-  /// All captions' phrase ids, flattened; caption `i` has `phrases[starts[i]..<starts[i + 1]]`.
-  private var phrases: [Int32] = []
-  private var starts = [0]
+  /// An inverted index: the captions in which each phrase occurs, in order.
+  private var holders: [String: [Int32]] = [:]
+  /// Captions added so far.
+  private var count = 0
 
   public init() {}
 
-  /// Captions added so far.
-  public var count: Int { starts.count - 1 }
-
   /// Adds the noun phrases of the next caption; repeats count once.
-  public mutating func add(phrases found: [String]) {
-    let start = phrases.count
-    for phrase in found where !phrase.isEmpty {
-      let number: Int32
-      if let known = numbers[phrase] {
-        number = known
-      } else {
-        number = Int32(names.count)
-        numbers[phrase] = number
-        names.append(phrase)
-      }
-      if !phrases[start...].contains(number) { phrases.append(number) }
+  public mutating func add(phrases: [String]) {
+    for phrase in Set(phrases) where !phrase.isEmpty {
+      holders[phrase, default: []].append(Int32(count))
     }
-    starts.append(phrases.count)
+    count += 1
   }
 
   /// Selects the pairs.
@@ -48,17 +35,13 @@ public struct CaptionFilter: Sendable {
   ///   - limit: stop at this many pairs; nil for no limit.
   public func select(seed: UInt64, limit: Int? = nil) -> CaptionSelection {
     let (frequencyMin, subsetMax) = (3, 100)
-    let holders = holdersByPhrase()
-    let kept = names.indices.filter { holders.of($0).count >= frequencyMin }
-    let ordered = kept.sorted { a, b in
-      let (m, n) = (holders.of(a).count, holders.of(b).count)
-      return m == n ? names[a] < names[b] : m < n
-    }
+    let kept = holders.lazy.filter { $0.value.count >= frequencyMin }
+      .sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }.map(\.value)
     var isTaken = [Bool](repeating: false, count: count)
     var taken: [Int] = []
-    for (rank, phrase) in ordered.enumerated() {
+    for (rank, captions) in kept.enumerated() {
       if let limit, taken.count >= limit { break }
-      var candidates = Array(holders.of(phrase))
+      var candidates = captions
       if candidates.count > subsetMax {
         var random = SeededRandom(seed: seed, "phrase", UInt64(rank))
         for place in 0..<subsetMax {
@@ -72,37 +55,10 @@ public struct CaptionFilter: Sendable {
       }
     }
     var isCovered = [Bool](repeating: false, count: count)
-    for phrase in kept {
-      for caption in holders.of(phrase) { isCovered[Int(caption)] = true }
-    }
+    for caption in kept.joined() { isCovered[Int(caption)] = true }
     return CaptionSelection(
       taken: limit.map { Array(taken.prefix($0)) } ?? taken, captions: count,
-      captionsCovered: isCovered.count { $0 }, phrases: names.count, phrasesKept: kept.count)
-  }
-
-  /// An inverted index: phrase `p` occurs in `captions[starts[p]..<starts[p + 1]]`.
-  private struct Holders {
-    var starts: [Int]
-    var captions: [Int32]
-    func of(_ phrase: Int) -> ArraySlice<Int32> {
-      captions[starts[phrase]..<starts[phrase + 1]]
-    }
-  }
-
-  /// A counting sort of (phrase, caption) by phrase, captions in order.
-  private func holdersByPhrase() -> Holders {
-    var ends = [Int](repeating: 0, count: names.count + 1)
-    for phrase in phrases { ends[Int(phrase) + 1] += 1 }
-    for phrase in names.indices { ends[phrase + 1] += ends[phrase] }
-    var next = ends
-    var captions = [Int32](repeating: 0, count: phrases.count)
-    for caption in 0..<count {
-      for phrase in phrases[starts[caption]..<starts[caption + 1]] {
-        captions[next[Int(phrase)]] = Int32(caption)
-        next[Int(phrase)] += 1
-      }
-    }
-    return Holders(starts: ends, captions: captions)
+      captionsCovered: isCovered.count { $0 }, phrases: holders.count, phrasesKept: kept.count)
   }
 }
 
