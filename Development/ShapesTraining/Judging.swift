@@ -23,7 +23,7 @@ public func judging(
       )
     }
     return try judge.answers(to: asked, maxTokens: 8, temperature: temperature)
-      .map { try? parseJudgement($0, order: order) }
+      .map { parseJudgement($0, order: order) }
   }
   let first = try replies(.teacherFirst)
   let second = try replies(.studentFirst)

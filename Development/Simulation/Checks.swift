@@ -163,7 +163,7 @@ extension Simulator {
       case .studentAnswer(let id, let iteration):
         studentAnswers[Judged(id: id, iteration: iteration)] = result.text
       case .judgement(let id, let iteration, let order, _):
-        if (try? parseJudgement(result.text, order: order)) == nil { continue }
+        if parseJudgement(result.text, order: order) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
       case .judgeCheck: trial.receive(result.text, scores: result.scores, to: stored.job.purpose)
       case .firstInstruction, .newInstruction, .candidate, .features, .evaluation, .prediction,

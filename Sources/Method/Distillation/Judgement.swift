@@ -64,7 +64,7 @@ public struct JudgementProgress: Hashable, Sendable {
 public func judgedScores(
   _ scores: JudgeScores?, text: String, order: PresentationOrder
 ) -> ScorePair? {
-  scores?.pair(in: order) ?? (try? parseJudgement(text, order: order))
+  scores?.pair(in: order) ?? parseJudgement(text, order: order)
 }
 
 extension ChatTemplate {

@@ -1,16 +1,5 @@
 public import Domain
 
-/// Why a judge's reply could not be parsed. The parser never guesses: a wrong score is worse than
-/// none.
-public enum JudgementError: Error, Hashable, Sendable {
-  /// The reply does not contain two scores.
-  case noScores
-  /// An answer has two different scores.
-  case ambiguous
-  /// A score is outside 1…10.
-  case range(String)
-}
-
 /// Parses the two scores in a judge's reply and assigns them to teacher and student (eq. 5).
 ///
 /// The prompt requests a first line with two numbers. Also accepted are labeled scores, such as
@@ -19,25 +8,26 @@ public enum JudgementError: Error, Hashable, Sendable {
 /// counts or labels.
 ///
 /// - Parameter order: which answer came first in the judge's prompt.
-public func parseJudgement(
-  _ reply: String, order: PresentationOrder
-) throws(JudgementError) -> ScorePair {
-  let words = scoreWords(withoutMarkup(reply))
-  let lines = words.split(separator: .lineEnd)
-  var found = lines.first.flatMap(scoresAlone)
-  if found == nil { found = try namedScores(words) }
-  if found == nil { found = lines.dropFirst().lazy.compactMap(scoresAlone).first }
-  if found == nil { found = titledScores(lines) }
-  guard let (first, second) = found else { throw .noScores }
-  switch order {
-  case .teacherFirst: return ScorePair(teacher: try value(first), student: try value(second))
-  case .studentFirst: return ScorePair(teacher: try value(second), student: try value(first))
+/// - Returns: nil if the reply lacks two scores, gives an answer two different ones, or has one
+///   outside 1…10. The parser never guesses: a wrong score is worse than none.
+public func parseJudgement(_ reply: String, order: PresentationOrder) -> ScorePair? {
+  guard let written = writtenScores(scoreWords(withoutMarkup(reply))),
+    let first = Double(written.0), scoreRange.contains(first),
+    let second = Double(written.1), scoreRange.contains(second)
+  else { return nil }
+  return switch order {
+  case .teacherFirst: ScorePair(teacher: first, student: second)
+  case .studentFirst: ScorePair(teacher: second, student: first)
   }
 }
 
-private func value(_ score: String) throws(JudgementError) -> Double {
-  guard let value = Double(score), scoreRange.contains(value) else { throw .range(score) }
-  return value
+private func writtenScores(_ words: [ScoreWord]) -> (String, String)? {
+  let lines = words.split(separator: .lineEnd)
+  if let scores = lines.first.flatMap(scoresAlone) { return scores }
+  let named = namedScores(words)
+  guard named.allSatisfy({ $0.count < 2 }) else { return nil }
+  if let first = named[0].first, let second = named[1].first { return (first, second) }
+  return lines.dropFirst().lazy.compactMap(scoresAlone).first ?? titledScores(lines)
 }
 
 private enum ScoreWord: Hashable {
@@ -93,8 +83,8 @@ private func scoresAlone(on line: ArraySlice<ScoreWord>) -> (String, String)? {
   return (first, second)
 }
 
-/// Parses scores that are labeled with their answers.
-private func namedScores(_ words: [ScoreWord]) throws(JudgementError) -> (String, String)? {
+/// The scores that are labeled with the first answer, and those with the second.
+private func namedScores(_ words: [ScoreWord]) -> [Set<String>] {
   var found: [Set<String>] = [[], []]
   var rest = words[...]
   while !rest.isEmpty {
@@ -110,9 +100,7 @@ private func namedScores(_ words: [ScoreWord]) throws(JudgementError) -> (String
     }
     if let score = takeScore(&following), endsScore(following) { found[answer].insert(score) }
   }
-  guard found.allSatisfy({ $0.count < 2 }) else { throw .ambiguous }
-  guard let first = found[0].first, let second = found[1].first else { return nil }
-  return (first, second)
+  return found
 }
 
 /// The scores of two lines such as `Score: 8`; nil if there are more or fewer.

@@ -31,34 +31,31 @@ struct JudgementTests {
       ("８　６", 8, 6), ("８／１０、６／１０", 8, 6), ("٨ ٦", 8, 6), ("评分：8分，6分", 8, 6),
       ("回答1：8分\n回答2：6分", 8, 6), ("助手A：8，助手B：6", 8, 6), ("Оценки: 8 и 6", 8, 6),
     ])
-  func read(reply: String, first: Double, second: Double) throws {
-    #expect(try parseJudgement(reply, order: .teacherFirst) == scores(first, second))
+  func read(reply: String, first: Double, second: Double) {
+    #expect(parseJudgement(reply, order: .teacherFirst) == scores(first, second))
   }
 
   @Test("assigns the scores to the right models in either order")
-  func orders() throws {
-    #expect(try parseJudgement("8 6", order: .teacherFirst) == scores(8, 6))
-    #expect(try parseJudgement("8 6", order: .studentFirst) == scores(6, 8))
+  func orders() {
+    #expect(parseJudgement("8 6", order: .teacherFirst) == scores(8, 6))
+    #expect(parseJudgement("8 6", order: .studentFirst) == scores(6, 8))
   }
 
-  static let refused: [(String, JudgementError)] = [
-    ("", .noScores), ("  ", .noScores), ("8", .noScores), ("8 6 7", .noScores),
-    ("eight six", .noScores), ("8 six", .noScores), ("8/7", .noScores),
-    ("85/100 60/100", .noScores),
-    ("-8 6", .noScores), ("08 6", .noScores), ("8e0 6", .noScores), ("0x8 6", .noScores),
-    ("8.125 6", .noScores), ("100 6", .noScores), ("8只狗，6只猫", .noScores),
-    ("Score: 8\nScore: 6\nScore: 7", .noScores), ("It is 2:1 for them.", .noScores),
-    ("The first one is nicer.", .noScores), ("Answer 1 is better than answer 2.", .noScores),
-    ("Answer 1: 2 dogs. Answer 2: 3 dogs.", .noScores), ("There are 2 dogs and 3 cats.", .noScores),
-    ("Answer 1: 8", .noScores), ("2 3 dogs", .noScores), ("Score 1, score 2", .noScores),
-    ("Answer 1: 8. Answer 2: 6. No, answer 1: 5.", .ambiguous),
-    ("0 6", .range("0")), ("8 11", .range("11")), ("0.9 6", .range("0.9")),
-    ("10.1 6", .range("10.1")), ("Answer 1: 8, answer 2: 0", .range("0")),
+  static let refused = [
+    "", "  ", "8", "8 6 7", "eight six", "8 six", "8/7", "85/100 60/100", "-8 6", "08 6", "8e0 6",
+    "0x8 6", "8.125 6", "100 6", "8只狗，6只猫", "Score: 8\nScore: 6\nScore: 7",
+    "It is 2:1 for them.", "The first one is nicer.", "Answer 1 is better than answer 2.",
+    "Answer 1: 2 dogs. Answer 2: 3 dogs.", "There are 2 dogs and 3 cats.", "Answer 1: 8",
+    "2 3 dogs", "Score 1, score 2",
+    // Ambiguous.
+    "Answer 1: 8. Answer 2: 6. No, answer 1: 5.",
+    // Out of range.
+    "0 6", "8 11", "0.9 6", "10.1 6", "Answer 1: 8, answer 2: 0",
   ]
 
-  @Test("is rejected with a reason if it lacks two scores", arguments: refused)
-  func strict(reply: String, reason: JudgementError) {
-    #expect(throws: reason) { try parseJudgement(reply, order: .teacherFirst) }
+  @Test("is rejected if it lacks two valid scores", arguments: refused)
+  func strict(reply: String) {
+    #expect(parseJudgement(reply, order: .teacherFirst) == nil)
   }
 }
 
@@ -108,7 +105,7 @@ struct JudgementProgressTests {
   }
 
   @Test("takes computed scores without parsing, with the values that their printed form has")
-  func computed() throws {
+  func computed() {
     var progress = fresh()
     let computed = JudgeScores(7.4312, 2.0777)
     _ = progress.receive("1 1", scores: computed, order: .teacherFirst, attempt: 1)
@@ -122,7 +119,7 @@ struct JudgementProgressTests {
     #expect(first == scores(7.43, 2.08) && second == scores(2.08, 7.43))
     for hundredths in JudgeScores.hundredthsRange {
       let typed = JudgeScores(hundredths: hundredths, 1100 - hundredths)
-      #expect(try parseJudgement("\(typed)", order: .studentFirst) == typed.pair(in: .studentFirst))
+      #expect(parseJudgement("\(typed)", order: .studentFirst) == typed.pair(in: .studentFirst))
     }
   }
 }
