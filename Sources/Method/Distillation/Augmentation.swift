@@ -1,13 +1,5 @@
 public import Domain
 
-/// The instructions that are sent to the augmentor.
-public struct AugmentationChoice: Hashable, Sendable {
-  /// All difficult ones, in id order.
-  public var difficult: [InstructionID]
-  /// A random sample of the easy ones, in id order.
-  public var easy: [InstructionID]
-}
-
 /// Chooses all difficult instructions and, to prevent forgetting, an equal number of random easy
 /// ones. More easy ones are added if needed to reach `least`.
 ///
@@ -16,10 +8,11 @@ public struct AugmentationChoice: Hashable, Sendable {
 /// - Parameters:
 ///   - least: the minimum number to choose, if available.
 ///   - seed: `Seeds.easySample` of the iteration.
+/// - Returns: both in id order.
 /// - Source: Li et al. 2024, section 3.3.3.
 public func chooseForAugmentation(
   _ assessments: [(id: InstructionID, assessment: Assessment)], atLeast least: Int, seed: UInt64
-) -> AugmentationChoice {
+) -> (difficult: [InstructionID], easy: [InstructionID]) {
   var difficult: [InstructionID] = []
   var easy: [InstructionID] = []
   for (id, assessment) in assessments {
@@ -31,8 +24,7 @@ public func chooseForAugmentation(
   }
   var random = SeededRandom(seed: seed)
   let count = max(difficult.count, least - difficult.count)
-  return AugmentationChoice(
-    difficult: difficult.sorted(), easy: random.shuffled(easy.sorted()).prefix(count).sorted())
+  return (difficult.sorted(), random.shuffled(easy.sorted()).prefix(count).sorted())
 }
 
 /// Extracts the new instruction from an augmentor's reply.

@@ -2,6 +2,7 @@ public import ChatTemplates
 public import Domain
 
 /// The judging of one instruction in one iteration: collects replies and returns the next step.
+/// It is discarded when that is `done`.
 ///
 /// Each order is retried until its reply parses, for at most `attemptsMax` attempts, each with a
 /// new seed (`Seeds.sampling`). If an order runs out of attempts, the instruction is unjudged and
@@ -21,7 +22,6 @@ public struct JudgementProgress: Hashable, Sendable {
   public let attemptsMax: Int
   public let threshold: Double
   private var scores: [PresentationOrder: ScorePair] = [:]
-  private var assessment: Assessment?
 
   public init(attemptsMax: Int, threshold: Double) {
     precondition(attemptsMax > 0, "at least 1 attempt expected, \(attemptsMax) given")
@@ -31,28 +31,20 @@ public struct JudgementProgress: Hashable, Sendable {
 
   /// Handles a reply. `nil`, for a job that failed permanently, counts as an unparsable reply.
   ///
-  /// Replies that arrive after the outcome is known change nothing.
-  ///
   /// - Parameter computed: the scores of a constrained reply, which is then not parsed.
   public mutating func receive(
     _ reply: String?, scores computed: JudgeScores? = nil, order: PresentationOrder, attempt: Int
   ) -> Step {
-    if let assessment { return .done(assessment) }
     if let reply, let pair = judgedScores(computed, text: reply, order: order) {
       scores[order] = pair
       guard let teacherFirst = scores[.teacherFirst], let studentFirst = scores[.studentFirst]
       else { return .wait }
-      return settle(
+      return .done(
         assess(teacherFirst: teacherFirst, studentFirst: studentFirst, threshold: threshold))
     }
     if scores[order] != nil { return .wait }
     if attempt < attemptsMax { return .ask(order, attempt: attempt + 1) }
-    return settle(.unjudged(lastText: reply ?? ""))
-  }
-
-  private mutating func settle(_ outcome: Assessment) -> Step {
-    assessment = outcome
-    return .done(outcome)
+    return .done(.unjudged(lastText: reply ?? ""))
   }
 }
 

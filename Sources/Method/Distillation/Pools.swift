@@ -25,12 +25,6 @@ public struct InstructionDraft: Hashable, Codable, Sendable {
 
   public var images: [Digest] { instruction.images }
   public var text: String { instruction.text }
-
-  func numbered(_ id: InstructionID) -> Instruction {
-    var numbered = instruction
-    numbered.id = id
-    return numbered
-  }
 }
 
 /// The instruction tuning pool `D_T` and the instruction cache pool `D_C`.
@@ -42,16 +36,15 @@ public struct InstructionDraft: Hashable, Codable, Sendable {
 /// - Source: Li et al. 2024, eq. 4, sections 3.3.2 and 3.3.3.
 public struct Pools: Hashable, Sendable {
   /// `D_C`: all instructions so far; instruction `n` is at index `n - 1`.
-  public private(set) var cache: [Instruction]
-  private var tuningStart: Int
+  public private(set) var cache: [Instruction] = []
+  private var tuningStart = 0
 
   /// `D_T` of the current iteration, in id order; empty when an iteration admitted nothing.
   public var tuning: ArraySlice<Instruction> { cache[tuningStart...] }
 
   /// Fills both pools with the imported instructions, numbered from 1 in their order.
   public init(imported drafts: [InstructionDraft]) {
-    cache = drafts.enumerated().map { $1.numbered(InstructionID(Int64($0 + 1))) }
-    tuningStart = 0
+    refresh(with: drafts)
   }
 
   /// Restores the pools from a store.
@@ -87,6 +80,9 @@ public struct Pools: Hashable, Sendable {
   /// Replaces the tuning pool with new instructions and adds them to the cache pool.
   public mutating func refresh(with drafts: [InstructionDraft]) {
     tuningStart = cache.count
-    for draft in drafts { cache.append(draft.numbered(nextID)) }
+    for var draft in drafts {
+      draft.instruction.id = nextID
+      cache.append(draft.instruction)
+    }
   }
 }

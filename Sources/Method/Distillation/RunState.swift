@@ -19,11 +19,6 @@ public struct EvaluationRun: Hashable, Comparable, Sendable {
   }
 }
 
-public struct AssessmentCounts: Hashable, Sendable {
-  public var judged = 0
-  public var difficult = 0
-}
-
 /// The phase `probing`, in which jobs for features alternate with `Request.probe`.
 public struct ProbingProgress: Sendable {
   /// What was asked for last, without its images.
@@ -56,7 +51,7 @@ public struct RunState: Sendable {
   public var judgements: [InstructionID: JudgementProgress] = [:]
   /// `assess` adds one.
   public private(set) var assessments: [InstructionID: Assessment] = [:]
-  public private(set) var assessmentCounts = AssessmentCounts()
+  public private(set) var assessmentCounts = (judged: 0, difficult: 0)
   /// The image of each new instruction, where it differs from its source's.
   public var freshImages: [InstructionID: Digest] = [:]
   /// Replies of the augmentor in the current phase.
@@ -198,7 +193,7 @@ public struct RunState: Sendable {
     case .preparing, .bootstrapping, .pretraining, .answering, .probing, .fineTuning, .evaluating,
       .assessing, .checkingJudge, .selecting, .finished:
       assessments = [:]
-      assessmentCounts = AssessmentCounts()
+      assessmentCounts = (0, 0)
     }
     studentAnswers = [:]
     judgements = [:]

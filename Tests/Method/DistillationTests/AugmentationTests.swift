@@ -29,14 +29,15 @@ struct AugmentationChoiceTests {
     #expect(choice.easy.count == 20)
     #expect(Set(choice.easy).count == 20)
     #expect(choice.easy.allSatisfy { $0.number % 2 == 0 })
-    #expect(choice.all == choice.all.sorted() && choice.all.count == 40)
+    #expect(all(choice) == all(choice).sorted() && all(choice).count == 40)
   }
 
   @Test("is all easy ones when there are fewer of them")
   func fewer() {
     let choice = chooseForAugmentation(assessed(difficult: 20, easy: 7), atLeast: 0, seed: 1)
     #expect(choice.easy.map(\.number) == Array(stride(from: 2, to: 16, by: 2)))
-    #expect(chooseForAugmentation(assessed(difficult: 0, easy: 7), atLeast: 0, seed: 1).all.isEmpty)
+    let none = chooseForAugmentation(assessed(difficult: 0, easy: 7), atLeast: 0, seed: 1)
+    #expect(all(none).isEmpty)
   }
 
   @Test("adds easy ones to reach the minimum")
@@ -44,7 +45,7 @@ struct AugmentationChoiceTests {
     let items = assessed(difficult: 20, easy: 300)
     for (least, expected) in [(30, 40), (100, 100), (1_000, 320)] {
       let choice = chooseForAugmentation(items, atLeast: least, seed: 1)
-      #expect(choice.difficult.count == 20 && choice.all.count == expected)
+      #expect(choice.difficult.count == 20 && all(choice).count == expected)
     }
   }
 
@@ -52,7 +53,8 @@ struct AugmentationChoiceTests {
   func seeded() {
     let items = assessed(difficult: 20, easy: 300)
     let choice = chooseForAugmentation(items, atLeast: 0, seed: 1)
-    #expect(chooseForAugmentation(items.reversed(), atLeast: 0, seed: 1) == choice)
+    let reversed = chooseForAugmentation(items.reversed(), atLeast: 0, seed: 1)
+    #expect(reversed.difficult == choice.difficult && reversed.easy == choice.easy)
     #expect(chooseForAugmentation(items, atLeast: 0, seed: 2).easy != choice.easy)
   }
 
@@ -135,6 +137,6 @@ struct ProposalCleaningTests {
   }
 }
 
-extension AugmentationChoice {
-  fileprivate var all: [InstructionID] { (difficult + easy).sorted() }
+private func all(_ choice: (difficult: [InstructionID], easy: [InstructionID])) -> [InstructionID] {
+  (choice.difficult + choice.easy).sorted()
 }

@@ -87,9 +87,6 @@ struct JudgementProgressTests {
     #expect(
       progress.receive("Both are good.", order: .teacherFirst, attempt: 3)
         == .done(.unjudged(lastText: "Both are good.")))
-    #expect(
-      progress.receive("8 6", order: .teacherFirst, attempt: 3)
-        == .done(.unjudged(lastText: "Both are good.")))
   }
 
   @Test("can succeed on the last attempt")
