@@ -24,13 +24,8 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
   var rows: [Row] = []
   var items: [EvaluationItem] = []
   for next in records {
-    let record = try next.get()
-    var row = Row(record.fields.map(trimmed))
-    do throws(DataProblem.Kind) {
-      items.append(try row.item(of: benchmark))
-    } catch {
-      throw DataProblem(file: file, record: record.number, line: record.line, error)
-    }
+    var row = Row(try next.get().value.map(trimmed))
+    items.append(try next.read { _ throws(DataProblem.Kind) in try row.item(of: benchmark) }.get())
     images.take(from: &row)
     rows.append(row)
   }

@@ -45,6 +45,11 @@ struct BufferedFile {
     return nil
   }
 
+  /// Whether the text begins like JSON. If it cannot be read, the next access reports that.
+  mutating func isJSON() -> Bool {
+    (try? peekVisible()).map("[{".utf8.contains) ?? false
+  }
+
   /// Consumes the next byte; nil at the end.
   mutating func next() throws(DataProblem) -> UInt8? {
     guard let byte = try peek() else { return nil }

@@ -1,20 +1,13 @@
 import Domain
 
-/// Iterates over the data rows of a CSV file, returning only the requested columns.
+/// Iterates over the data rows of a CSV file, returning only the requested columns: the required
+/// ones in their order, then the optional ones, which are empty if missing.
 ///
 /// The separator is the first comma, semicolon, bar or tab in the header.
 ///
 /// - Source: RFC 4180: fields may be quoted, quotes in them are doubled, and quoted fields may
 ///   contain commas and line ends.
 struct CSVRecords: Sequence, IteratorProtocol {
-  struct Row {
-    /// From 1, not counting the header.
-    var number: Int
-    var line: Int
-    /// The required columns in the requested order, then the optional ones; empty if missing.
-    var fields: [String]
-  }
-
   /// The accepted names of each column.
   private let wanted: [[String]]
   /// Columns that may be absent.
@@ -46,7 +39,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
     wanted = columns
   }
 
-  mutating func next() -> Result<Row, DataProblem>? {
+  mutating func next() -> Result<Numbered<[String]>, DataProblem>? {
     guard !ended else { return nil }
     do throws(DataProblem) {
       if places == nil { try readHeader() }
@@ -64,7 +57,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
         let field = if let place { try text(place, line: line) } else { "" }
         fields.append(field)
       }
-      return .success(Row(number: number, line: line, fields: fields))
+      return .success(Numbered(file: bytes.file, number: number, line: line, value: fields))
     } catch {
       if !error.isRecordProblem { ended = true }
       return .failure(error)

@@ -33,19 +33,15 @@ public struct CaptionFile: Sequence, IteratorProtocol {
   ]
   private static let captionNames = ["caption", "text", "blip_caption", "caption_text", "comment"]
 
-  private let file: String
   private var source: Source
   /// COCO refers to images by number; a list before the captions has their file names.
   private var cocoNames: [String: String] = [:]
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
   public init(_ file: String, encoding: TextEncoding = .utf8) {
-    self.file = file
     var bytes = BufferedFile(file, encoding: encoding)
-    // The first call of `next` reports a file that cannot be read.
-    let first = try? bytes.peekVisible()
     source =
-      first == UInt8(ascii: "[") || first == UInt8(ascii: "{")
+      bytes.isJSON()
       ? .json(JSONRecords(bytes, expected: Self.expected))
       : .csv(
         CSVRecords(
@@ -58,32 +54,25 @@ public struct CaptionFile: Sequence, IteratorProtocol {
       let next = records.next()
       if let header = records.takeHeader() { cocoNames = fileNames(header) }
       source = .json(records)
-      return next?.flatMap { record in
-        checked(number: record.number, line: record.line) { () throws(DataProblem.Kind) in
-          try pair(record.value)
-        }
+      return next?.read { record throws(DataProblem.Kind) in
+        try checked(pair(record.value), in: record)
       }
     case .csv(var records):
       let next = records.next()
       source = .csv(records)
-      return next?.flatMap { row in
-        checked(number: row.number, line: row.line) { (row.fields[0], row.fields[1]) }
+      return next?.read { row throws(DataProblem.Kind) in
+        try checked((row.value[0], row.value[1]), in: row)
       }
     }
   }
 
   private func checked(
-    number: Int, line: Int, _ pair: () throws(DataProblem.Kind) -> (String, String)
-  ) -> Result<CaptionRecord, DataProblem> {
-    do throws(DataProblem.Kind) {
-      let (image, caption) = try pair()
-      guard !image.isEmpty else { throw .missing("image") }
-      let text = questionText(caption)
-      guard !text.isEmpty else { throw .emptyCaption }
-      return .success(CaptionRecord(number: number, line: line, image: image, caption: text))
-    } catch {
-      return .failure(DataProblem(file: file, record: number, line: line, error))
-    }
+    _ pair: (image: String, caption: String), in record: Numbered<some Any>
+  ) throws(DataProblem.Kind) -> CaptionRecord {
+    guard !pair.image.isEmpty else { throw .missing("image") }
+    let text = questionText(pair.caption)
+    guard !text.isEmpty else { throw .emptyCaption }
+    return CaptionRecord(number: record.number, line: record.line, image: pair.image, caption: text)
   }
 
   private func pair(_ record: JSONValue) throws(DataProblem.Kind) -> (String, String) {

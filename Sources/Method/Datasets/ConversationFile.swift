@@ -23,21 +23,17 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     #"JSON such as {"image": "1.jpg", "conversations": "#
     + #"[{"from": "human", "value": "What is this?"}, {"from": "gpt", "value": "A dog."}]}"#
 
-  private let file: String
   private var records: JSONRecords
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
   public init(_ file: String, encoding: TextEncoding = .utf8) {
-    self.file = file
     records = JSONRecords(BufferedFile(file, encoding: encoding), expected: Self.expected)
   }
 
   public mutating func next() -> Result<ConversationRecord, DataProblem>? {
-    records.next()?.flatMap { record in
-      record.result(in: file) { () throws(DataProblem.Kind) in
-        ConversationRecord(
-          number: record.number, line: record.line, turns: try turns(of: MessageList(record.value)))
-      }
+    records.next()?.read { record throws(DataProblem.Kind) in
+      ConversationRecord(
+        number: record.number, line: record.line, turns: try turns(of: MessageList(record.value)))
     }
   }
 

@@ -167,12 +167,10 @@ func readItems(
   var items: [EvaluationItem] = []
   let expected = #"JSON such as {"image": "1.jpg", "question": "How many?", "answer": "3"}"#
   for next in JSONRecords(BufferedFile(file), expected: expected) {
-    let record = try next.get()
-    do throws(DataProblem.Kind) {
-      if let item = try item(record.value, record.number) { items.append(item) }
-    } catch {
-      throw DataProblem(file: file, record: record.number, line: record.line, error)
+    let result = next.read { record throws(DataProblem.Kind) in
+      try item(record.value, record.number)
     }
+    if let item = try result.get() { items.append(item) }
   }
   return items
 }

@@ -4,19 +4,10 @@ import Foundation
 ///
 /// Swift compares strings by canonical equivalence, so a precomposed `é` equals `e` with a
 /// combining accent. On disk, these can be the names of two different files.
-public struct FileName: Hashable, Comparable, Codable, Sendable {
+public struct FileName: Hashable, Comparable, Sendable {
   public var text: String
 
   public init(_ text: String) { self.text = text }
-
-  public init(from decoder: any Decoder) throws {
-    text = try decoder.singleValueContainer().decode(String.self)
-  }
-
-  public func encode(to encoder: any Encoder) throws {
-    var container = encoder.singleValueContainer()
-    try container.encode(text)
-  }
 
   public static func == (a: FileName, b: FileName) -> Bool {
     a.text.utf8.elementsEqual(b.text.utf8)

@@ -44,23 +44,19 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     #"JSON such as {"image": "1.jpg", "conversations": "#
     + #"[{"from": "human", "value": "What is this?"}]}"#
 
-  private let file: String
   private var records: JSONRecords
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
   public init(_ file: String, encoding: TextEncoding = .utf8) {
-    self.file = file
     records = JSONRecords(BufferedFile(file, encoding: encoding), expected: Self.expected)
   }
 
   public mutating func next() -> Result<InstructionRecord, DataProblem>? {
-    records.next()?.flatMap { record in
-      record.result(in: file) { () throws(DataProblem.Kind) in try instructions(record) }
-    }
+    records.next()?.read(instructions)
   }
 
   private func instructions(
-    _ numbered: JSONRecords.Numbered
+    _ numbered: Numbered<JSONValue>
   ) throws(DataProblem.Kind) -> InstructionRecord {
     let record = numbered.value
     let messageList = try MessageList(record)

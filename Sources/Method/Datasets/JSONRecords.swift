@@ -7,19 +7,6 @@ import JSON
 /// problem, and reading continues with the next one. A syntax error between an array's records ends
 /// the sequence with a file-level problem.
 struct JSONRecords: Sequence, IteratorProtocol {
-  struct Numbered {
-    var number: Int
-    var line: Int
-    var value: JSONValue
-
-    /// The result of `read`, or its problem with the place of this record in the file.
-    func result<Record>(in file: String, _ read: () throws(DataProblem.Kind) -> Record)
-      -> Result<Record, DataProblem>
-    {
-      Result(catching: read).mapError { DataProblem(file: file, record: number, line: line, $0) }
-    }
-  }
-
   private enum State {
     case start
     /// The array is the whole file, or `within` an object.
@@ -47,14 +34,15 @@ struct JSONRecords: Sequence, IteratorProtocol {
     self.expected = expected
   }
 
-  mutating func next() -> Result<Numbered, DataProblem>? {
+  mutating func next() -> Result<Numbered<JSONValue>, DataProblem>? {
     do throws(DataProblem) {
       guard try findObject() else { return nil }
       number += 1
       let line = bytes.line
       guard let object = try takeObject(line: line) else { return next() }
       do throws(DataProblem) {
-        return .success(Numbered(number: number, line: line, value: try parse(object, line: line)))
+        let value = try parse(object, line: line)
+        return .success(Numbered(file: bytes.file, number: number, line: line, value: value))
       } catch {
         // An extra closing bracket ends an object before its line does.
         if case .inLines = state { try skipLine() }

@@ -35,20 +35,12 @@ public func readLabels(
   let expected =
     #"CSV with the header image,label, or JSON such as {"image": "1.jpg", "label": "a"}"#
   var bytes = BufferedFile(path, encoding: encoding)
-  // The first record reports a file that cannot be read.
-  let first = try? bytes.peekVisible()
   let records: [Result<LabelRecord, DataProblem>]
-  if first == UInt8(ascii: "[") || first == UInt8(ascii: "{") {
-    records = JSONRecords(bytes, expected: expected).map { read in
-      read.flatMap { record in
-        record.result(in: path) { () throws(DataProblem.Kind) in
-          try LabelRecord(record.value, line: record.line)
-        }
-      }
-    }
+  if bytes.isJSON() {
+    records = JSONRecords(bytes, expected: expected).map { $0.read(LabelRecord.init) }
   } else {
     records = CSVRecords(bytes, columns: [CaptionFile.imageNames, labelNames], expected: expected)
-      .map { $0.map { LabelRecord(line: $0.line, image: $0.fields[0], label: $0.fields[1]) } }
+      .map { $0.map { LabelRecord(line: $0.line, image: $0.value[0], label: $0.value[1]) } }
   }
   return records.filter { (try? $0.get()).map { !trimmed($0.label).isEmpty } ?? true }
 }
@@ -58,7 +50,8 @@ private let labelNames = [
 ]
 
 extension LabelRecord {
-  fileprivate init(_ record: JSONValue, line: Int) throws(DataProblem.Kind) {
+  fileprivate init(_ numbered: Numbered<JSONValue>) throws(DataProblem.Kind) {
+    let (record, line) = (numbered.value, numbered.line)
     // Label Studio's task: the latest annotation that was not skipped counts.
     if let data = record["data"], case .array(let annotations) = record["annotations"] {
       guard let image = try data.image(in: CaptionFile.imageNames) else { throw .missing("image") }

@@ -37,9 +37,7 @@ struct MessageList {
   init(_ record: JSONValue) throws(DataProblem.Kind) {
     var listed: [String] = []
     for name in ["images", "image"] + Self.imageNames where name == "image" || listed.isEmpty {
-      var names: [String] = []
-      if let value = record[name] { try addImages(value, name, to: &names) }
-      listed = names.filter { !listed.contains($0) } + listed
+      listed = try imagePaths(in: record[name], name).filter { !listed.contains($0) } + listed
     }
     for name in ["video", "videos"] {
       if let value = record[name], value.list?.isEmpty != true, value.text != "" {
@@ -139,8 +137,7 @@ struct MessageList {
       throw value[textName] == nil ? .missing(content) : .unexpected(content, "text")
     }
     // Ollama lists a message's images beside its text.
-    var own: [String] = []
-    if let images = value["images"] { try addImages(images, "\(field).images", to: &own) }
+    let own = try imagePaths(in: value["images"], "\(field).images")
     if role == .user, message.text.utf8.contains("<image>".utf8) {
       listed += own
     } else {
@@ -176,7 +173,7 @@ struct MessageList {
     }
     var names: [String] = []
     for name in ["image", "image_url", "source", "url", "path"] where names.isEmpty {
-      if let value = part[name] { try addImages(value, field, to: &names) }
+      names = try imagePaths(in: part[name], field)
     }
     return (names.isEmpty ? [""] : names).map { .image($0) }
   }
@@ -263,29 +260,27 @@ extension JSONValue {
   /// The image path in the first of these fields that is present.
   func image(in fields: [String]) throws(DataProblem.Kind) -> String? {
     var names: [String] = []
-    for field in fields where names.isEmpty {
-      if let value = self[field] { try addImages(value, field, to: &names) }
-    }
+    for field in fields where names.isEmpty { names = try imagePaths(in: self[field], field) }
     guard Set(names).count <= 1 else { throw .severalImages(names.count) }
     return names.first
   }
 }
 
-/// Adds the images in a field: a path, a list of paths, or an object that contains one.
-func addImages(
-  _ value: JSONValue, _ field: String, to names: inout [String]
-) throws(DataProblem.Kind) {
+/// The images in a field: a path, a list of paths, or an object that contains one.
+private func imagePaths(in value: JSONValue?, _ field: String) throws(DataProblem.Kind) -> [String]
+{
   switch value {
-  case .null: return
-  case .string(let name): if !name.isEmpty { names.append(name) }
-  case .array(let values): for value in values { try addImages(value, field, to: &names) }
+  case nil, .null: return []
+  case .string(let name): return name.isEmpty ? [] : [name]
+  case .array(let values):
+    return try values.map { value throws(DataProblem.Kind) in try imagePaths(in: value, field) }
+      .flatMap(\.self)
   case .object:
-    if let data = value["data"]?.text {
-      let type = value["media_type"]?.text ?? "image/png"
-      return try addImages(.string("data:\(type);base64,\(data)"), field, to: &names)
+    if let data = value?["data"]?.text {
+      return ["data:\(value?["media_type"]?.text ?? "image/png");base64,\(data)"]
     }
-    guard let name = value["url"] ?? value["path"] else { throw .missing("\(field).path") }
-    try addImages(name, field, to: &names)
+    guard let name = value?["url"] ?? value?["path"] else { throw .missing("\(field).path") }
+    return try imagePaths(in: name, field)
   case .literal, .bool, .integer, .number: throw .unexpected(field, "an image path")
   }
 }

@@ -1,0 +1,20 @@
+/// A record of a file, with its place there.
+struct Numbered<Value> {
+  var file: String
+  /// From 1, not counting a header.
+  var number: Int
+  var line: Int
+  var value: Value
+}
+
+extension Result where Failure == DataProblem {
+  /// Converts a record. A problem with it gets the record's place in the file.
+  func read<Value, Record>(_ convert: (Success) throws(DataProblem.Kind) -> Record)
+    -> Result<Record, DataProblem> where Success == Numbered<Value>
+  {
+    flatMap { record in
+      Result<Record, DataProblem.Kind> { () throws(DataProblem.Kind) in try convert(record) }
+        .mapError { DataProblem(file: record.file, record: record.number, line: record.line, $0) }
+    }
+  }
+}
