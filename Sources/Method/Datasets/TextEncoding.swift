@@ -47,46 +47,27 @@ final class TextConverter {
       return rest.isEmpty ? [] : [Self.invalidByte]
     }
     var source = rest + chunk
-    rest = []
     // No character takes more than three times its bytes in UTF-8.
     var text = [UInt8](repeating: 0, count: 3 * source.count + 16)
-    var used = 0
-    var written = 0
-    while used < source.count {
-      let (more, letters, failure) = step(
-        conversion, &source, from: used, into: &text, from: written)
-      used += more
-      written += letters
-      if failure == EINVAL {
-        rest = Array(source[used...])
-        break
-      } else if failure != 0 {
-        text[written] = Self.invalidByte
-        written += 1
-        used += unit
-      }
-    }
-    text.removeLast(text.count - written)
-    return text
-  }
-
-  /// Converts up to the first byte that cannot be converted.
-  private func step(
-    _ conversion: iconv_t, _ source: inout [UInt8], from start: Int, into text: inout [UInt8],
-    from end: Int
-  ) -> (used: Int, written: Int, failure: Int32) {
+    var (inputLeft, outputLeft) = (source.count, text.count)
     source.withUnsafeMutableBytes { source in
       text.withUnsafeMutableBytes { text in
-        var input = (source.baseAddress! + start).assumingMemoryBound(to: CChar.self) as Optional
-        var output = (text.baseAddress! + end).assumingMemoryBound(to: CChar.self) as Optional
-        var inputLeft = source.count - start
-        var outputLeft = text.count - end
-        let result = iconv(conversion, &input, &inputLeft, &output, &outputLeft)
-        return (
-          source.count - start - inputLeft, text.count - end - outputLeft,
-          result == -1 ? errno : 0
-        )
+        while inputLeft > 0 {
+          var input = source.baseAddress?.advanced(by: source.count - inputLeft)
+            .assumingMemoryBound(to: CChar.self)
+          var output = text.baseAddress?.advanced(by: text.count - outputLeft)
+            .assumingMemoryBound(to: CChar.self)
+          let result = iconv(conversion, &input, &inputLeft, &output, &outputLeft)
+          // `EINVAL`: the input ends within a character.
+          guard result == -1, errno != EINVAL else { break }
+          text[text.count - outputLeft] = Self.invalidByte
+          outputLeft -= 1
+          inputLeft -= min(unit, inputLeft)
+        }
       }
     }
+    rest = source.suffix(inputLeft)
+    text.removeLast(outputLeft)
+    return text
   }
 }
