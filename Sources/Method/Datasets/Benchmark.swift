@@ -56,7 +56,7 @@ public enum AnswerMetric: String, Hashable, Sendable {
   case substring = "substring match"
   /// The same for formulas: case counts, and spaces do not.
   case formula = "substring match of formulas"
-  /// `ExpectedAnswer.near` for any of the references. VLMEvalKit has no such metric.
+  /// Any reference matches after normalization, or is a number within 5 %. Not in VLMEvalKit.
   case anyNear = "normalized match, numbers within 5 %"
 }
 

@@ -35,12 +35,11 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
     if hasSplits { items[place].categories.append("split \(row.split)") }
   }
   markRotations(of: &items, rows, isCircular: benchmark == .mmBench)
-  var set = EvaluationSet(imageFolder: folder(of: file), items: items)
-  set.notes = differences(benchmark, rows, items)
+  var notes = differences(benchmark, rows, items)
   if hasSplits {
-    set.notes.append("the accuracy covers all splits; VLMEvalKit's are the `split` categories")
+    notes.append("the accuracy covers all splits; VLMEvalKit's are the `split` categories")
   }
-  return set
+  return EvaluationSet(imageFolder: folder(of: file), items: items, notes: notes)
 }
 
 private struct Row {
@@ -80,8 +79,8 @@ private struct Row {
     let subsets = benchmark == .pope ? category.components(separatedBy: ",") : [category]
     var item = EvaluationItem(
       name: index, image: nil, question: withChoices(asked, choices) + request, expected: expected,
-      categories: ([subcategory] + subsets).filter { !$0.isEmpty })
-    item.source = BenchmarkQuestion(benchmark: benchmark, hint: hint, question: question)
+      categories: ([subcategory] + subsets).filter { !$0.isEmpty },
+      source: BenchmarkQuestion(benchmark: benchmark, hint: hint, question: question))
     item.weight = subsets.count
     return item
   }
@@ -108,7 +107,7 @@ private struct Row {
     switch answer.lowercased() {
     case "yes": return .yesNo(true)
     case "no": return .yesNo(false)
-    default: return .near(answer)
+    default: return .answers([answer], .anyNear)
     }
   }
 }

@@ -9,8 +9,6 @@ public enum ExpectedAnswer: Hashable, Sendable {
   /// Multiple choice: the correct letter, and all choices starting from A.
   case choice(letter: String, choices: [String])
   case yesNo(Bool)
-  /// A short string, or a number with a tolerance of 5 %.
-  case near(String)
   /// A benchmark's reference answers, with its metric.
   case answers([String], AnswerMetric)
   /// Another model's answer, compared by ROUGE-L.
@@ -39,13 +37,14 @@ public struct EvaluationItem: Hashable, Sendable {
 
   public init(
     name: String, image: String?, question: String, expected: ExpectedAnswer,
-    categories: [String]
+    categories: [String], source: BenchmarkQuestion? = nil
   ) {
     self.name = name
     images = image.map { [$0] } ?? []
     self.question = question
     self.expected = expected
     self.categories = categories
+    self.source = source
   }
 }
 
@@ -56,11 +55,6 @@ public struct EvaluationSet: Hashable, Sendable {
   public var items: [EvaluationItem]
   /// Where the set is read or scored differently than by VLMEvalKit, as sentences for the user.
   public var notes: [String] = []
-
-  public init(imageFolder: String, items: [EvaluationItem]) {
-    self.imageFolder = imageFolder
-    self.items = items
-  }
 
   /// The indices of the first `limit` questions and of their rotations; of all items for nil.
   public func places(limit: Int?) -> [Int] {

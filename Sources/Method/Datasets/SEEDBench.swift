@@ -22,13 +22,12 @@ public func readSEEDBench(at path: String) throws(DataProblem) -> EvaluationSet 
       throw .unexpected("answer \"\(answer)\"", "A, B, C or D")
     }
     let asked = try question.text("question")
-    var item = EvaluationItem(
+    return EvaluationItem(
       name: try question.text("question_id"), image: try question.text("data_id"),
       question: withChoices(asked, choices) + letterRequest,
       expected: .choice(letter: answer, choices: choices),
-      categories: [seedBenchColumns[dimension - 1]])
-    item.source = BenchmarkQuestion(benchmark: .seedBench, hint: "", question: asked)
-    return item
+      categories: [seedBenchColumns[dimension - 1]],
+      source: BenchmarkQuestion(benchmark: .seedBench, hint: "", question: asked))
   }
   guard !items.isEmpty else { throw DataProblem(file: file, .noRecords) }
   return EvaluationSet(imageFolder: folder(of: file) + "/SEED-Bench-image", items: items)

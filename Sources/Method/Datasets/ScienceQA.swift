@@ -71,14 +71,13 @@ private func readLines(
     let image = try record.image(in: ["image"])
     let about = [record["meta"], known[name]]
     let context = question.hasPrefix("Context:") && !question.hasPrefix("Context: N/A\n")
-    var item = EvaluationItem(
+    return EvaluationItem(
       name: name, image: image, question: question + letterRequest,
       expected: .choice(letter: letter, choices: choices),
       categories: columns(
         subject: about.lazy.compactMap { $0?["subject"]?.text }.first, context: context,
-        image: image != nil, grade: about.lazy.compactMap { $0?["grade"]?.text }.first))
-    item.source = parts(of: question, choices, asking: known[name]?["question"]?.text)
-    return item
+        image: image != nil, grade: about.lazy.compactMap { $0?["grade"]?.text }.first),
+      source: parts(of: question, choices, asking: known[name]?["question"]?.text))
   }
 }
 
@@ -128,15 +127,14 @@ private func item(
   let question = try problem.text("question")
   let asked = withChoices(question, choices)
   let image = try problem.image(in: ["image"])
-  var item = EvaluationItem(
+  return EvaluationItem(
     name: name, image: image.map { images + $0 },
     question: (context.isEmpty ? asked : "Context: \(context)\n\(asked)") + letterRequest,
     expected: .choice(letter: letters[answer], choices: choices),
     categories: columns(
       subject: problem["subject"]?.text, context: !context.isEmpty, image: image != nil,
-      grade: problem["grade"]?.text))
-  item.source = BenchmarkQuestion(benchmark: .scienceQA, hint: context, question: question)
-  return item
+      grade: problem["grade"]?.text),
+    source: BenchmarkQuestion(benchmark: .scienceQA, hint: context, question: question))
 }
 
 /// Parses the choices `A. …`, `B. …` at the end of a question; a choice may span several lines.

@@ -7,6 +7,11 @@ public enum Grade: Hashable, Sendable {
   case credit(Double)
   /// The reply has no answer in the requested format: it is incorrect, and counted separately.
   case unreadable
+
+  /// - Parameter answer: as extracted from a reply; nil if there is none.
+  init<Answer: Equatable>(_ answer: Answer?, expected: Answer) {
+    self = answer.map { .credit($0 == expected ? 1 : 0) } ?? .unreadable
+  }
 }
 
 /// Grades a reply. Letters, yes and no are read as a person would read them; `Tally` tries
@@ -17,11 +22,8 @@ public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade? {
   switch expected {
   case .exact(let text): .credit(isSame(reply, text) ? 1 : 0)
   case .choice(let letter, let choices):
-    chosenLetter(in: answerText(of: reply), choices: choices).map { .credit($0 == letter ? 1 : 0) }
-      ?? .unreadable
-  case .yesNo(let isYes):
-    saysYes(answerText(of: reply)).map { .credit($0 == isYes ? 1 : 0) } ?? .unreadable
-  case .near(let text): .credit(isNear(reply, text) ? 1 : 0)
+    Grade(chosenLetter(in: answerText(of: reply), choices: choices), expected: letter)
+  case .yesNo(let isYes): Grade(saysYes(answerText(of: reply)), expected: isYes)
   case .answers(let references, let metric): .credit(credit(reply, references, by: metric))
   case .like(let other): .credit(similarity(of: reply, to: other))
   case .reference: nil

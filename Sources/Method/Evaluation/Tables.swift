@@ -1,25 +1,19 @@
 import Datasets
 public import Domain
 
-/// Columns of the paper's Table 1.
-public let scienceQAColumns = ["NAT", "SOC", "LAN", "TXT", "IMG", "NO", "G1-6", "G7-12"]
-
 /// A table of accuracies in percent with two decimals: one row per score, with the `Average` over
 /// all items in the last column. A column without items shows a dash.
 ///
 /// - Parameters:
 ///   - rows: a row's name and its score.
-///   - columns: categories in the order of the columns; nil for those of the scores, by name.
+///   - columns: categories in the order of the columns.
 public func accuracyTable(
-  _ rows: [(name: String, score: EvaluationScore)], columns: [String]? = nil
+  _ rows: [(name: String, score: EvaluationScore)], columns: [String]
 ) -> String {
-  let columns =
-    columns ?? Set(rows.flatMap { $0.score.categories.map(\.name) }).sorted()
   let body = rows.map { name, score in
-    let byName = Dictionary(
-      score.categories.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
     let cells = columns.map { column in
-      percent(items: byName[column]?.items ?? 0, correct: byName[column]?.correct ?? 0)
+      let category = score.categories.first { $0.name == column }
+      return percent(items: category?.items ?? 0, correct: category?.correct ?? 0)
     }
     return [name] + cells + [percent(items: score.items, correct: score.correct)]
   }
@@ -29,7 +23,7 @@ public func accuracyTable(
 /// The columns that the paper shows for this evaluation set; nil if it does not show the set.
 public func paperColumns(of form: EvaluationFormat) -> [String]? {
   switch form {
-  case .scienceQA: scienceQAColumns
+  case .scienceQA: ["NAT", "SOC", "LAN", "TXT", "IMG", "NO", "G1-6", "G7-12"]
   case .seedBench: seedBenchColumns
   case .llavaTest: ["Con", "CR", "DD"]
   case .exactMatch, .shapes, .table: nil

@@ -36,8 +36,9 @@ public struct Tally: Sendable {
     precondition(replies.count == items.count, "\(items.count) replies expected, \(replies.count)")
     var strict: [Double] = []
     for (place, (item, reply)) in zip(items, replies).enumerated() {
-      let matched = matchedCredit(reply ?? "", item.expected)
-      let found = matched.map(Grade.credit) ?? grade(reply ?? "", for: item.expected)
+      let matched = matchedGrade(reply ?? "", item.expected)
+      let found =
+        if case .credit = matched { matched } else { grade(reply ?? "", for: item.expected) }
       switch found {
       case .credit(let value): credits.append(reply == nil ? 0 : value)
       case .unreadable:
@@ -45,7 +46,7 @@ public struct Tally: Sendable {
         unreadable.append(place)
       case nil: credits.append(nil)
       }
-      let isRecovered = item.expected.isExtracted && matched == nil && found != .unreadable
+      let isRecovered = matched == .unreadable && found != .unreadable
       recovered += isRecovered ? 1 : 0
       strict.append(isRecovered ? 0 : credits[place] ?? 0)
       if let credit = credits[place] { rows.add(credit) }
@@ -70,22 +71,13 @@ public struct Tally: Sendable {
   }
 }
 
-/// Nil if VLMEvalKit's rules find no letter, yes or no.
-private func matchedCredit(_ reply: String, _ expected: ExpectedAnswer) -> Double? {
+/// The grade by VLMEvalKit's rules; nil unless a letter, yes or no is expected.
+private func matchedGrade(_ reply: String, _ expected: ExpectedAnswer) -> Grade? {
   switch expected {
   case .choice(let letter, let choices):
-    MatchedAnswer.letter(in: reply, choices: choices).map { $0 == letter ? 1 : 0 }
-  case .yesNo(let isYes): MatchedAnswer.isYes(reply).map { $0 == isYes ? 1 : 0 }
-  case .exact, .near, .answers, .like, .reference: nil
-  }
-}
-
-extension ExpectedAnswer {
-  fileprivate var isExtracted: Bool {
-    switch self {
-    case .choice, .yesNo: true
-    case .exact, .near, .answers, .like, .reference: false
-    }
+    Grade(MatchedAnswer.letter(in: reply, choices: choices), expected: letter)
+  case .yesNo(let isYes): Grade(MatchedAnswer.isYes(reply), expected: isYes)
+  case .exact, .answers, .like, .reference: nil
   }
 }
 
@@ -97,7 +89,6 @@ public func metricName(of items: [EvaluationItem]) -> String {
     case .choice: isCircular ? "circular accuracy" : "accuracy"
     case .yesNo: "accuracy"
     case .exact: "normalized match"
-    case .near: AnswerMetric.anyNear.rawValue
     case .answers(_, let metric): metric.rawValue
     case .like: "ROUGE-L"
     case .reference: "a judge's score"

@@ -36,7 +36,7 @@ struct BenchmarkTableTests {
       items.map(\.expected) == [
         .choice(letter: "B", choices: ["dog", "cat"]), .yesNo(true),
         .answers(["nokia", "it's"], .anyNear),
-        .near("3.5"),
+        .answers(["3.5"], .anyNear),
       ])
     #expect(items.map(\.categories) == [["scene", "coarse"], ["colour"], ["ocr"], []])
     #expect(items[0].images == ["data:image/jpeg;base64," + image])

@@ -1,8 +1,9 @@
-import Datasets
 import Domain
 import Foundation
 import TestSupport
 import Testing
+
+@testable import Datasets
 
 @Suite("An evaluation set")
 struct EvaluationSetTests {

@@ -12,6 +12,8 @@ struct GradesTests {
     }
   }
 
+  private func near(_ text: String) -> ExpectedAnswer { .answers([text], .anyNear) }
+
   @Test("is correct if it matches the expected text after normalization")
   func exact() {
     #expect(credit("A Dog.", .exact("dog")) == 1)
@@ -22,7 +24,7 @@ struct GradesTests {
     for reply in ["**Blue**", "\\boxed{blue}", "**Answer:** blue", "The answer is blue.", "ｂｌｕｅ"] {
       #expect(credit(reply, .exact("blue")) == 1, "\(reply)")
     }
-    #expect(credit("**42**", .near("42")) == 1 && credit("$\\boxed{42}$", .near("42")) == 1)
+    #expect(credit("**42**", near("42")) == 1 && credit("$\\boxed{42}$", near("42")) == 1)
     #expect(credit("红色。", .exact("红色")) == 1 && credit("КРАСНЫЙ", .exact("красный")) == 1)
     #expect(grade("anything", for: .reference("anything")) == nil)
   }
@@ -79,7 +81,7 @@ struct GradesTests {
       ("14 %", "0.14", 1), ("14", "0.14", 0), ("0", "0", 1), ("0.01", "0", 0), ("-5", "5", 0),
       ("Blue", "blue", 1), ("blue", "100", 0), ("about 100", "100", 0),
     ] {
-      #expect(credit(reply, .near(expected)) == value, "\(reply) for \(expected)")
+      #expect(credit(reply, near(expected)) == value, "\(reply) for \(expected)")
     }
   }
 

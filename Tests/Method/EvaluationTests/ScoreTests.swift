@@ -50,7 +50,8 @@ struct ScoreTests {
 
         """)
     #expect(
-      accuracyTable([("a", one)]).hasPrefix("Method     IMG    NAT  Average\n"))
+      accuracyTable([("a", one)], columns: ["IMG", "NAT"]).hasPrefix(
+        "Method     IMG    NAT  Average\n"))
     #expect(renderTable([]) == "")
   }
 
