@@ -2,12 +2,12 @@ import Domain
 import Formats
 import Foundation
 import HTTPClient
-import Tasks
 import TestSupport
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
+@testable import Tasks
 
 @Suite("A student with a fallback", .timeLimit(.minutes(5)))
 struct FallbackTests {

@@ -9,10 +9,6 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   public var effective: Double?
   public var students: Int?
 
-  public init(agreed: [Double], disagreed: [Double]) {
-    (self.agreed, self.disagreed) = (agreed, disagreed)
-  }
-
   public var count: Int { agreed.count + disagreed.count }
 
   /// The bound on the agreement is one-sided, at this confidence level.

@@ -14,8 +14,10 @@ public struct EvaluatedImage: Hashable, Sendable {
 }
 
 extension ImageTask {
-  func agree(_ a: String?, _ b: String?) -> Bool {
-    if let a, let b { agree(a, b) } else { false }
+  /// - Parameter field: of the schema; empty for the whole answer.
+  func agree(_ a: String?, _ b: String?, at field: [String] = []) -> Bool {
+    guard let a, let b else { return false }
+    return field.isEmpty ? agree(a, b) : agree(value(of: a, at: field), value(of: b, at: field))
   }
 
   /// Images that the teacher did not answer do not count; those that the student did not answer
@@ -29,11 +31,9 @@ extension ImageTask {
       rows.filter { task.agree($0.student?.text, $0.teacher) == agrees }
         .map { $0.student?.confidence ?? 0 }.sorted()
     }
-    var record = ConfidenceRecord(agreed: confidences(true), disagreed: confidences(false))
-    (record.effective, record.students) = (
-      effectiveCount(ofGroups: rows.map(\.image.group)), students
-    )
-    return record
+    return ConfidenceRecord(
+      agreed: confidences(true), disagreed: confidences(false),
+      effective: effectiveCount(ofGroups: rows.map(\.image.group)), students: students)
   }
 
   /// Whether the student agrees with the teacher, for each image of `confidenceRecord`.

@@ -183,15 +183,8 @@ extension Verdict {
     let task = task.knowingWords(of: rows.compactMap(\.teacher))
     func agreement(_ name: String, _ rows: [EvaluatedImage], at field: [String] = []) -> Agreement {
       let majority = mostFrequent(training, by: { task.value(of: $0, at: field) })
-      let effective = effectiveCount(ofGroups: rows.map(\.image.group))
       func share(_ answer: (EvaluatedImage) -> String?) -> Proportion {
-        let count = rows.count { row in
-          guard let given = answer(row), let teacher = row.teacher else { return false }
-          return field.isEmpty
-            ? task.agree(given, teacher)
-            : task.agree(task.value(of: given, at: field), task.value(of: teacher, at: field))
-        }
-        return Proportion(count: count, total: rows.count, effective: effective)
+        Proportion(of: rows) { task.agree(answer($0), $0.teacher, at: field) }
       }
       return Agreement(
         name: name, student: share(\.student?.text),
@@ -236,6 +229,14 @@ extension Verdict {
   }
 }
 
+extension Verdict.Proportion {
+  fileprivate init(of rows: [EvaluatedImage], where holds: (EvaluatedImage) -> Bool) {
+    self.init(
+      count: rows.count(where: holds), total: rows.count,
+      effective: effectiveCount(ofGroups: rows.map(\.image.group)))
+  }
+}
+
 extension Verdict.Speed {
   /// A local model's speed on images that it has not seen. It is unknown if the vision encoder's
   /// output always came from the feature cache.
@@ -263,36 +264,26 @@ extension Verdict.Accuracy {
   fileprivate init?(_ task: ImageTask, _ answers: [EvaluatedImage]) {
     let labeled = answers.filter { $0.label != nil }
     if labeled.isEmpty { return nil }
-    func proportion(of rows: [EvaluatedImage], _ holds: (EvaluatedImage) -> Bool)
-      -> Verdict.Proportion
-    {
-      .init(
-        count: rows.count(where: holds), total: rows.count,
-        effective: effectiveCount(ofGroups: rows.map(\.image.group)))
-    }
     func teacherIsRight(_ row: EvaluatedImage) -> Bool { task.agree(row.teacher, row.label) }
     func studentIsRight(_ row: EvaluatedImage) -> Bool { task.agree(row.student?.text, row.label) }
     // In a random sample, the models agree as often as on the other images.
     let others = answers.filter { $0.label == nil && $0.teacher != nil }
     let agreement = [labeled, others].map { rows in
-      proportion(of: rows) { task.agree($0.student?.text, $0.teacher) }.interval
+      Verdict.Proportion(of: rows) { task.agree($0.student?.text, $0.teacher) }.interval
     }
-    let teacher = proportion(of: labeled, teacherIsRight)
+    let teacher = Verdict.Proportion(of: labeled, where: teacherIsRight)
     let majority = mostFrequent(labeled.compactMap(\.label)) { task.value(of: $0) }
     self.init(
-      teacher: teacher, student: proportion(of: labeled, studentIsRight),
+      teacher: teacher, student: Verdict.Proportion(of: labeled, where: studentIsRight),
       wins: labeled.count { studentIsRight($0) && !teacherIsRight($0) },
-      majority: proportion(of: labeled) { task.agree(majority, $0.label) },
+      majority: Verdict.Proportion(of: labeled) { task.agree(majority, $0.label) },
       isRepresentative: agreement[0].overlaps(agreement[1])
         && !areCorrections(teacher, unlabeled: others.count))
     guard task.choices == nil else { return }
     parts = (task.fields.isEmpty ? [[]] : task.fields).map { field in
       let models: [(EvaluatedImage) -> String?] = [{ $0.student?.text }, { $0.teacher }]
       let shares = models.map { answer in
-        proportion(of: labeled) { row in
-          guard let given = answer(row), let label = row.label else { return false }
-          return task.agree(task.value(of: given, at: field), task.value(of: label, at: field))
-        }
+        Verdict.Proportion(of: labeled) { task.agree(answer($0), $0.label, at: field) }
       }
       let rates = models.compactMap { answer in
         task.characterErrorRate(labeled.map { (answer($0), $0.label) }, at: field)
