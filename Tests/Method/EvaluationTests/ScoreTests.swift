@@ -41,7 +41,7 @@ struct ScoreTests {
         CategoryScore(name: "NAT", items: 3, correct: 2),
       ])
     let table = accuracyTable(
-      [("iteration 1", one)], columns: paperColumns(of: .scienceQA))
+      [("iteration 1", one)], columns: paperColumns(of: .scienceQA) ?? [])
     #expect(
       table == """
         Method         NAT  SOC  LAN  TXT     IMG  NO  G1-6  G7-12  Average
