@@ -45,6 +45,8 @@ public struct StoredFeatures: Hashable, Codable, Sendable {
   /// The first of them that the heads read.
   public var offset: Int
 
+  private enum CodingKeys: String, CodingKey { case extractor, count, offset }
+
   public init(extractor: Digest, count: Int, offset: Int) {
     (self.extractor, self.count, self.offset) = (extractor, count, offset)
   }
