@@ -65,7 +65,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
   }
 
   private func problem(_ line: Int, _ kind: DataProblem.Kind) -> DataProblem {
-    DataProblem(file: bytes.file, record: number, line: line, kind)
+    DataProblem(file: bytes.file, record: places == nil ? nil : number, line: line, kind)
   }
 
   private func field(_ place: Int) -> ArraySlice<UInt8> {
@@ -103,7 +103,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
     var isQuoted = false
     var wasQuoted = false
     while let byte = try bytes.next() {
-      if row.count > rowBytesMax { break }
+      if row.count + ends.count > rowBytesMax { break }
       if isQuoted {
         if byte != UInt8(ascii: "\"") {
           row.append(byte)
@@ -136,7 +136,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
       default: row.append(byte)
       }
     }
-    if isQuoted || row.count > rowBytesMax {
+    if isQuoted || row.count + ends.count > rowBytesMax {
       throw DataProblem(file: bytes.file, line: line, .unclosedQuote)
     }
     if row.isEmpty, ends.isEmpty { return nil }

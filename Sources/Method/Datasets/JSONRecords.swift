@@ -93,11 +93,11 @@ struct JSONRecords: Sequence, IteratorProtocol {
     }
   }
 
-  /// Advances to the next line and returns the rest of this one.
+  /// Advances to the next line, or by `recordBytesMax`, and returns what it has passed.
   @discardableResult
   private mutating func skipLine() throws(DataProblem) -> [UInt8] {
     var rest: [UInt8] = []
-    _ = try bytes.take(into: &rest) { $0 == UInt8(ascii: "\n") }
+    _ = try bytes.take(into: &rest, most: recordBytesMax) { $0 == UInt8(ascii: "\n") }
     return rest
   }
 

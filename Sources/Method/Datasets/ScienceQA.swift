@@ -120,8 +120,8 @@ private func item(
 ) throws(DataProblem.Kind) -> EvaluationItem {
   let choices = (problem["choices"]?.list ?? []).compactMap(\.name)
   let answer = try problem.integer("answer")
-  guard choices.indices.contains(answer), answer < letters.count else {
-    throw .unexpected("answer \(answer)", "the index of a choice")
+  guard choices.indices.contains(answer), choices.count <= letters.count else {
+    throw .unexpected("answer \(answer)", "the index of one of at most \(letters.count) choices")
   }
   let context = trimmed(problem["hint"]?.text ?? "")
   let question = try problem.text("question")

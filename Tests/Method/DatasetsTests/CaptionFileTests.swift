@@ -66,6 +66,10 @@ struct CaptionFileTests {
     #expect(try problems("d.csv", "").map(\.kind) == [.noRecords])
     #expect(
       try problems("e.csv", "image,caption\n1,\"open\n2,b\n").map(\.kind) == [.unclosedQuote])
+    let header = try problems("f.csv", "\"image\"x,caption\n1,a\n")
+    #expect(header.map(\.kind) == [.afterQuote] && header[0].record == nil)
+    let commas = try problems("g.csv", "image,caption\n" + String(repeating: ",", count: 2 << 20))
+    #expect(commas.map(\.isRecordProblem) == [false])
   }
 
   @Test("reads Flickr8k's captions", .needs(.data))

@@ -90,6 +90,16 @@ struct EvaluationSetTests {
     #expect(items[1].expected == .choice(letter: "B", choices: ["a", "b"]))
   }
 
+  @Test("of ScienceQA with more choices than letters is refused")
+  func manyChoices() throws {
+    let choices = (0...26).map(String.init)
+    try folder.write(
+      "problems.json",
+      #"{"1": {"question": "?", "choices": \#(choices), "answer": 0, "split": "test"}}"#)
+    let problem = #expect(throws: DataProblem.self) { try readScienceQA(at: folder.path) }
+    #expect(problem?.description.contains("at most 26 choices") == true)
+  }
+
   @Test("of SEED-Bench is its image questions, with the paper's columns")
   func seedBench() throws {
     func question(_ id: Int, _ type: Int, data: String = "image", answer: String = "C") -> String {
