@@ -13,8 +13,6 @@ public enum ExpectedAnswer: Hashable, Sendable {
   case answers([String], AnswerMetric)
   /// Another model's answer, compared by ROUGE-L.
   case like(String)
-  /// A reference answer for a judge, not compared as text.
-  case reference(String)
 }
 
 /// One question of an evaluation set.
@@ -125,7 +123,7 @@ public func readExactMatch(at file: String) throws(DataProblem) -> EvaluationSet
     })
 }
 
-/// LLaVA's test set: `qa90_questions.jsonl`, and as references for a judge GPT-4's answers in
+/// LLaVA's test set: `qa90_questions.jsonl`, and as references GPT-4's answers in
 /// `qa90_gpt4_answer.jsonl`.
 ///
 /// - Parameter path: the folder of both files.
@@ -150,8 +148,8 @@ public func readLLaVATest(at path: String) throws(DataProblem) -> EvaluationSet 
       return EvaluationItem(
         name: name, image: try record.image(in: ["image"]),
         question: questionText(try record.text("text")),
-        expected: .reference(reference), categories: [columns[category] ?? category])
-    })
+        expected: .like(reference), categories: [columns[category] ?? category])
+    }, notes: ["ROUGE-L against GPT-4's answers is not comparable with published scores by a judge"])
 }
 
 /// Converts each record to an item, skipping those that map to nil; throws at the first problem.

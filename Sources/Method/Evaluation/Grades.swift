@@ -16,9 +16,7 @@ public enum Grade: Hashable, Sendable {
 
 /// Grades a reply. Letters, yes and no are read as a person would read them; `Tally` tries
 /// VLMEvalKit's rules first.
-///
-/// - Returns: nil if only a judge can grade it.
-public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade? {
+public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade {
   switch expected {
   case .exact(let text): .credit(isSame(reply, text) ? 1 : 0)
   case .choice(let letter, let choices):
@@ -26,7 +24,6 @@ public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade? {
   case .yesNo(let isYes): Grade(saysYes(answerText(of: reply)), expected: isYes)
   case .answers(let references, let metric): .credit(credit(reply, references, by: metric))
   case .like(let other): .credit(similarity(of: reply, to: other))
-  case .reference: nil
   }
 }
 

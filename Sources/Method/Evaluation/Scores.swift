@@ -3,7 +3,7 @@ public import Domain
 
 /// The score of one subject on one evaluation set, in total and by category.
 ///
-/// An unanswered question counts as incorrect. A question that only a judge can grade is skipped.
+/// An unanswered question counts as incorrect.
 /// The sum of partial credits is rounded.
 ///
 /// - Parameters:

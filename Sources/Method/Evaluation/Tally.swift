@@ -28,7 +28,7 @@ public struct Tally: Sendable {
   public private(set) var unreadable: [Int] = []
   /// The number of replies in which only `grade` found an answer.
   public private(set) var recovered = 0
-  /// The credit of each item; nil for a rotation, or if only a judge can grade it.
+  /// The credit of each item; nil for a rotation.
   public private(set) var credits: [Double?] = []
 
   /// - Parameter replies: one per item; a missing reply (nil) counts as incorrect.
@@ -37,19 +37,14 @@ public struct Tally: Sendable {
     var strict: [Double] = []
     for (place, (item, reply)) in zip(items, replies).enumerated() {
       let matched = matchedGrade(reply ?? "", item.expected)
-      let found =
-        if case .credit = matched { matched } else { grade(reply ?? "", for: item.expected) }
-      switch found {
-      case .credit(let value): credits.append(reply == nil ? 0 : value)
-      case .unreadable:
-        credits.append(0)
-        unreadable.append(place)
-      case nil: credits.append(nil)
-      }
+      let found = matched.flatMap { $0 == .unreadable ? nil : $0 } ?? grade(reply ?? "", for: item.expected)
+      let credit = if reply != nil, case .credit(let value) = found { value } else { 0.0 }
+      if found == .unreadable { unreadable.append(place) }
       let isRecovered = matched == .unreadable && found != .unreadable
       recovered += isRecovered ? 1 : 0
-      strict.append(isRecovered ? 0 : credits[place] ?? 0)
-      if let credit = credits[place] { rows.add(credit) }
+      credits.append(credit)
+      strict.append(isRecovered ? 0 : credit)
+      rows.add(credit)
     }
     // If a question was skipped, the first of its rotations stands for it.
     var firsts = Dictionary(zip(items.map(\.name), items.indices)) { first, _ in first }
@@ -77,7 +72,7 @@ private func matchedGrade(_ reply: String, _ expected: ExpectedAnswer) -> Grade?
   case .choice(let letter, let choices):
     Grade(MatchedAnswer.letter(in: reply, choices: choices), expected: letter)
   case .yesNo(let isYes): Grade(MatchedAnswer.isYes(reply), expected: isYes)
-  case .exact, .answers, .like, .reference: nil
+  case .exact, .answers, .like: nil
   }
 }
 
@@ -91,7 +86,6 @@ public func metricName(of items: [EvaluationItem]) -> String {
     case .exact: "normalized match"
     case .answers(_, let metric): metric.rawValue
     case .like: "ROUGE-L"
-    case .reference: "a judge's score"
     }
   }
   return Set(names).sorted().joined(separator: "; ")

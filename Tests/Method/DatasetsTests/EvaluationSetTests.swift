@@ -134,10 +134,10 @@ struct EvaluationSetTests {
       })
   }
 
-  @Test("of LLaVA's test set has 90 questions with references", .needs(.data))
+  @Test("of LLaVA's test set has 90 questions, scored against their references", .needs(.data))
   func realLLaVA() throws {
     let set = try readEvaluation(.llavaTest, at: Provision.data.path("llava_text"))
-    #expect(set.items.count == 90)
+    #expect(set.items.count { if case .like = $0.expected { true } else { false } } == 90)
     for column in ["Con", "CR", "DD"] {
       #expect(set.items.filter { $0.categories == [column] }.count == 30)
     }

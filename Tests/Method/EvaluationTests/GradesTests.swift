@@ -8,7 +8,7 @@ struct GradesTests {
   private func credit(_ reply: String, _ expected: ExpectedAnswer) -> Double? {
     switch grade(reply, for: expected) {
     case .credit(let value): value
-    case .unreadable, nil: nil
+    case .unreadable: nil
     }
   }
 
@@ -26,7 +26,6 @@ struct GradesTests {
     }
     #expect(credit("**42**", near("42")) == 1 && credit("$\\boxed{42}$", near("42")) == 1)
     #expect(credit("红色。", .exact("红色")) == 1 && credit("КРАСНЫЙ", .exact("красный")) == 1)
-    #expect(grade("anything", for: .reference("anything")) == nil)
   }
 
   @Test(

@@ -17,10 +17,9 @@ struct ScoreTests {
     let items = [
       item(.exact("3"), ["counting"]), item(.exact("red"), ["colour", "all"]),
       item(.choice(letter: "B", choices: ["x", "y"]), ["counting", "all"]),
-      item(.reference("long"), ["all"]),
     ]
     let found = score(
-      ["three", nil, "B.", "long"], to: items, subject: .studentBlind, set: 1, iteration: 2)
+      ["three", nil, "B."], to: items, subject: .studentBlind, set: 1, iteration: 2)
     #expect(
       found
         == EvaluationScore(

@@ -84,12 +84,10 @@ struct Evaluate: AsyncParsableCommand {
     guard let form else { return }
     var set = try readEvaluation(form, at: path)
     set.items = set.places(limit: limit).map { set.items[$0] }
+    if set.items.isEmpty { throw ComdError.failed("\(path) has no questions") }
     var rows = try predictions.map { [try scored(set.items, $0)] } ?? []
     for (model, name) in zip(model, distinctNames(ofModels: model)) {
       rows += try await ask(model, named: name, set, path)
-    }
-    if rows.allSatisfy({ $0.tally.all.items == 0 }) {
-      throw ComdError.failed("\(path): only a judge can score these questions")
     }
     if facts.json {
       let name = form.rawValue
