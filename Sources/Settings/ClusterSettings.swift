@@ -48,7 +48,7 @@ public struct ClusterSettings: Hashable, Sendable {
   public var minSteps = MinSteps()
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
-  public var timing = TimingSettings()
+  public var timing = Timing()
   public var evaluate: [EvaluationSettings] = []
 
   /// Settings with the given models and data, and defaults for everything else.

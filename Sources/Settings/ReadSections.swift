@@ -290,18 +290,18 @@ private func readPrompts(_ root: Section, _ places: PathResolver) -> String? {
   return folder
 }
 
-private func readTiming(_ section: Section) -> TimingSettings {
-  var timing = TimingSettings()
+private func readTiming(_ section: Section) -> Timing {
+  var timing = Timing()
   let longer = ValueParser<Duration>.time(.milliseconds(100) ... .seconds(86_400))
-  section.take("heartbeat", .time(.milliseconds(10) ... .seconds(60)), into: &timing.heartbeat)
+  section.take("heartbeat", .time(.milliseconds(10) ... .seconds(60)), into: &timing.heartbeatEvery)
   section.take("suspect_after", longer, into: &timing.suspectAfter)
   section.take("gone_after", longer, into: &timing.goneAfter)
-  section.take("lease", longer, into: &timing.lease)
-  section.take("first_step", longer, into: &timing.firstStep)
+  section.take("lease", longer, into: &timing.leaseDuration)
+  section.take("first_step", longer, into: &timing.firstStepPatience)
   let order = [
-    ("suspect_after", timing.suspectAfter, "two heartbeats", timing.heartbeat * 2),
+    ("suspect_after", timing.suspectAfter, "two heartbeats", timing.heartbeatEvery * 2),
     ("gone_after", timing.goneAfter, "suspect_after", timing.suspectAfter),
-    ("lease", timing.lease, "two heartbeats", timing.heartbeat * 2),
+    ("lease", timing.leaseDuration, "two heartbeats", timing.heartbeatEvery * 2),
   ]
   for (key, time, other, least) in order where time < least {
     let problem = "\(time.written) is less than \(other), \(least.written); increase it"

@@ -124,13 +124,12 @@ extension ClusterSettings {
   }
 }
 
-extension TimingSettings {
-  var members: Members {
-    [
-      ("heartbeat", heartbeat.written), ("suspect_after", suspectAfter.written),
-      ("gone_after", goneAfter.written), ("lease", lease.written),
-      ("first_step", firstStep.written),
-    ]
+  private var timingText: String {
+    mapping([
+      ("heartbeat", timing.heartbeatEvery.written), ("suspect_after", timing.suspectAfter.written),
+      ("gone_after", timing.goneAfter.written), ("lease", timing.leaseDuration.written),
+      ("first_step", timing.firstStepPatience.written),
+    ])
   }
 }
 

@@ -6,16 +6,10 @@ import Settings
 extension RunSettings {
   /// The part of `cluster.yaml` that the state machine needs.
   init(_ settings: ClusterSettings, kernelSet: String?) throws {
-    var timing = Timing()
-    timing.heartbeatEvery = settings.timing.heartbeat
-    timing.suspectAfter = settings.timing.suspectAfter
-    timing.goneAfter = settings.timing.goneAfter
-    timing.leaseDuration = settings.timing.lease
-    timing.firstStepPatience = settings.timing.firstStep
     self.init(
       run: settings.run, method: settings.method, prompts: try settings.loadPrompts(),
       roles: settings.roles, pretrain: settings.pretrain, finetune: settings.finetune,
-      kernelSet: kernelSet, timing: timing)
+      kernelSet: kernelSet, timing: settings.timing)
     if settings.engine?.serve != nil {
       hasExternalEngine = true
       // A GPU server handles hundreds of concurrent requests.
