@@ -116,10 +116,7 @@ extension RunMachine {
     var machine = TrainingMachine(
       restored, records: memberRecords, verification: settings.verification, isNew: isNew,
       timing: settings.timing, at: now)
-    for name in scheduler.registry.names {
-      guard let member = scheduler.registry.workers[name], member.hello.served.isEmpty else {
-        continue
-      }
+    for member in scheduler.registry.all where member.hello.served.isEmpty {
       machine.joined(member.id, member.hello, at: now, &effects)
       if member.draining { machine.drain(member.id) }
     }

@@ -206,7 +206,7 @@ extension RunMachine {
     let holding = scheduler.board.heldCount(member.id)
     let now = scheduler.clock.now
     if let cut = member.disconnectedAt { return .disconnected(now - cut) }
-    if member.health == .suspect { return .silent(now - member.heardAt) }
+    if member.isSuspect { return .silent(now - member.heardAt) }
     if member.draining { return .draining(holding: holding) }
     if let training, !state.trainingDone {
       let participant = training.participants[member.id]

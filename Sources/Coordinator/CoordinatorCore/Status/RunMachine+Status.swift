@@ -51,14 +51,14 @@ extension RunMachine {
 
   private var workers: [StatusReport.Worker] {
     let speeds = speeds
-    return scheduler.registry.names.compactMap { scheduler.registry.workers[$0] }.map { worker in
+    return scheduler.registry.all.map { worker in
       var doing = [reason(ofWorker: worker.id.name).description, worker.activity]
       if let speed = speeds[worker.id], speed < 0.5 {
         doing.append("computes \(rounded(1 / speed, 1)) times slower than the others")
       }
       return StatusReport.Worker(
         name: worker.id.name, incarnation: String(worker.id.incarnation, radix: 16),
-        health: worker.draining ? "draining" : worker.health == .alive ? "alive" : "suspect",
+        health: worker.draining ? "draining" : worker.isSuspect ? "suspect" : "alive",
         silentSeconds: (scheduler.clock.now - worker.heardAt).inSeconds,
         threads: worker.hello.threads,
         holding: scheduler.board.heldCount(worker.id), accepted: worker.accepted,

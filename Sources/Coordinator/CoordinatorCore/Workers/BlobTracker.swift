@@ -38,16 +38,15 @@ public struct BlobTracker: Sendable {
     var entry = touch(blob)
     let others = entry.holders.filter { $0 != name }
     let named = Array(others.prefix(blobSourcesMax))
-    if isSmall, entry.copies < Self.copiesOfSmall || named.isEmpty {
+    let isCopied = isSmall && (entry.copies < Self.copiesOfSmall || named.isEmpty)
+    if isCopied {
       entry.copies += 1
-      add(name, to: &entry)
-      entries[blob] = entry
-      return .coordinator
+    } else {
+      entry.holders = others.dropFirst(blobSourcesMax) + named
     }
-    entry.holders = others.dropFirst(blobSourcesMax) + named
     add(name, to: &entry)
     entries[blob] = entry
-    return .workers(named)
+    return isCopied ? .coordinator : .workers(named)
   }
 
   /// Records blobs that a worker has announced.

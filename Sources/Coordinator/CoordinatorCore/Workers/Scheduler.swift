@@ -50,21 +50,18 @@ struct Scheduler: Sendable {
     _ message: WorkerMessage, from worker: WorkerID, at now: Moment, _ effects: inout Effects
   ) -> Bool {
     if case .hello(let hello) = message { return greet(hello, from: worker, at: now, &effects) }
-    switch registry.heard(worker, at: now) {
-    case .revoked:
+    if registry.revoked.contains(worker.name) {
       effects.send(worker, .refused(.revoked))
       return false
-    case .fenced:
-      effects.send(worker, .refused(.nameInUse(at: "")))
+    }
+    guard let wasSuspect = registry[worker]?.isSuspect else {
+      effects.send(worker, registry.isFenced(worker) ? .refused(.nameInUse(at: "")) : .helloWanted)
       return false
-    case .unknown:
-      effects.send(worker, .helloWanted)
-      return false
-    case .joined(let recovered):
-      if recovered {
-        eligibleWorkers = nil
-        effects.note(.recovered(worker))
-      }
+    }
+    registry.update(worker) { $0.heard(at: now) }
+    if wasSuspect {
+      eligibleWorkers = nil
+      effects.note(.recovered(worker))
     }
     switch message {
     case .heartbeat(let heartbeat): return beat(heartbeat, from: worker, at: now, &effects)
@@ -78,7 +75,8 @@ struct Scheduler: Sendable {
 
   /// A disconnected worker gets no new jobs. If it does not reconnect soon, its jobs go to others.
   mutating func disconnected(_ worker: WorkerID, at now: Moment, _ effects: inout Effects) {
-    guard registry.disconnected(worker, at: now) else { return }
+    guard registry[worker] != nil else { return }
+    registry.update(worker) { $0.disconnected(at: now) }
     eligibleWorkers = nil
     effects.note(.disconnected(worker))
     board.open.clearAffinity(worker.name)
@@ -269,27 +267,25 @@ struct Scheduler: Sendable {
 
   /// At the end of a phase, gives late jobs to idle workers as well.
   private mutating func speculate(at now: Moment, _ effects: inout Effects) {
-    let idle = registry.ids.filter { worker in
-      mayTakeJobs(worker.name, at: now) && board.heldCount(worker) == 0
-        && (registry[worker]?.capacity ?? 0) > 0
+    let idle = registry.all.filter { joined in
+      mayTakeJobs(joined.id.name, at: now) && board.heldCount(joined.id) == 0 && joined.capacity > 0
     }
     guard !idle.isEmpty else { return }
     var late = board.late(at: now)[...]
-    for worker in idle {
-      guard let joined = registry[worker] else { continue }
+    for joined in idle {
       var assignments: [Assignment] = []
       // Each idle worker gets an equal share, the most overdue jobs first.
       let share = max(1, late.count / idle.count)
       var passed: [JobID] = []
       while assignments.count < min(share, joined.capacity), let id = late.popFirst() {
-        if let twin = board.speculate(id, on: worker, at: now, &effects) {
+        if let twin = board.speculate(id, on: joined.id, at: now, &effects) {
           assignments.append(twin)
         } else {
           passed.append(id)
         }
       }
       late = passed + late
-      if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
+      if !assignments.isEmpty { effects.send(joined.id, .assign(assignments)) }
     }
   }
 
@@ -321,7 +317,7 @@ struct Scheduler: Sendable {
 
   func mayTakeJobs(_ name: String, at now: Moment) -> Bool {
     guard let joined = registry.workers[name] else { return false }
-    return joined.health == .alive && !joined.draining && joined.heldBackUntil <= now
+    return !joined.isSuspect && !joined.draining && joined.heldBackUntil <= now
   }
 
   /// A worker that never confirms its jobs may not be receiving our messages, so it is given jobs

@@ -2,12 +2,11 @@ import Domain
 
 /// A worker whose hello was accepted.
 struct JoinedWorker: Sendable {
-  enum Health: Hashable, Sendable { case alive, suspect }
-
   let id: WorkerID
   var hello: WorkerHello
   private(set) var heardAt: Moment
-  private(set) var health = Health.alive
+  /// It is disconnected, or has been silent for too long.
+  var isSuspect = false
   /// When its connection ended; nil if a message has arrived since.
   private(set) var disconnectedAt: Moment?
   /// The longest gap between two of its messages, decaying over time. It determines how long the
@@ -34,14 +33,12 @@ struct JoinedWorker: Sendable {
     let gap = now - heardAt
     slowestGap = max(gap, slowestGap - gap * Self.gapForgotten)
     heardAt = now
-    health = .alive
+    isSuspect = false
     disconnectedAt = nil
   }
 
-  mutating func suspect() { health = .suspect }
-
   mutating func disconnected(at now: Moment) {
-    health = .suspect
+    isSuspect = true
     disconnectedAt = now
   }
 
@@ -65,15 +62,6 @@ enum HelloOutcome: Hashable, Sendable {
   /// A worker repeated its hello after reconnecting.
   case again
   case joined(replacing: WorkerID?)
-}
-
-/// Whether the sender of a message has joined.
-enum Sender: Hashable, Sendable {
-  case joined(recovered: Bool)
-  /// Another incarnation of the same name took its place.
-  case fenced
-  case revoked
-  case unknown
 }
 
 /// The workers that take part. Only the newest incarnation of a name counts; older ones are
@@ -116,6 +104,8 @@ struct WorkerRegistry: Sendable {
   }
 
   var ids: [WorkerID] { names.compactMap { workers[$0]?.id } }
+  /// Sorted by name.
+  var all: [JoinedWorker] { names.compactMap { workers[$0] } }
 
   mutating func update(_ id: WorkerID, _ change: (inout JoinedWorker) -> Void) {
     guard var worker = self[id] else { return }
@@ -140,7 +130,7 @@ struct WorkerRegistry: Sendable {
         return .refused(.kernelSet(ours: kernelSet, yours: hello.kernelSet))
       }
     }
-    if fenced[id.name, default: []].contains(id.incarnation) { return .refused(.nameInUse(at: "")) }
+    if isFenced(id) { return .refused(.nameInUse(at: "")) }
     let earlier = workers[id.name]
     if let earlier, earlier.id == id {
       update(id) { worker in
@@ -169,27 +159,11 @@ struct WorkerRegistry: Sendable {
   /// Joined workers whose kernel set has since been outvoted by a majority with a different one.
   var outvoted: [JoinedWorker] {
     if isKernelSetFixed || !dependsOnKernels { return [] }
-    return names.compactMap { workers[$0] }
-      .filter { $0.hello.served.isEmpty && $0.hello.kernelSet != kernelSet }
+    return all.filter { $0.hello.served.isEmpty && $0.hello.kernelSet != kernelSet }
   }
 
-  /// Notes that a message arrived, and reports whether its sender has joined.
-  mutating func heard(_ id: WorkerID, at now: Moment) -> Sender {
-    if revoked.contains(id.name) { return .revoked }
-    guard let worker = self[id] else {
-      return fenced[id.name, default: []].contains(id.incarnation) ? .fenced : .unknown
-    }
-    let recovered = worker.health == .suspect
-    update(id) { $0.heard(at: now) }
-    return .joined(recovered: recovered)
-  }
-
-  /// Notes that a worker's connection has ended; false if it has not joined.
-  mutating func disconnected(_ id: WorkerID, at now: Moment) -> Bool {
-    guard self[id] != nil else { return false }
-    update(id) { $0.disconnected(at: now) }
-    return true
-  }
+  /// Whether another incarnation of the same name took its place.
+  func isFenced(_ id: WorkerID) -> Bool { fenced[id.name, default: []].contains(id.incarnation) }
 
   /// Marks workers that have been silent for too long as suspect.
   /// - Returns: newly suspect workers, and workers that are lost but not removed yet.
@@ -198,17 +172,14 @@ struct WorkerRegistry: Sendable {
   ) -> (suspected: [(WorkerID, Duration)], lost: [(WorkerID, Departure)]) {
     var suspected: [(WorkerID, Duration)] = []
     var lost: [(WorkerID, Departure)] = []
-    for name in names {
-      guard let worker = workers[name] else { continue }
+    for worker in all {
       let silence = now - worker.heardAt
       if let cut = worker.disconnectedAt, now - cut >= timing.reconnectPatience * patience {
         lost.append((worker.id, .disconnected))
       } else if silence >= worker.patience(timing.goneAfter) * patience {
         lost.append((worker.id, .silent(silence)))
-      } else if silence >= worker.patience(timing.suspectAfter) * patience,
-        worker.health == .alive
-      {
-        workers[name]?.suspect()
+      } else if silence >= worker.patience(timing.suspectAfter) * patience, !worker.isSuspect {
+        workers[worker.id.name]?.isSuspect = true
         suspected.append((worker.id, silence))
       }
     }
