@@ -49,5 +49,6 @@ struct Effects {
   mutating func send(_ worker: WorkerID, _ message: CoordinatorMessage) {
     list.append(.send(worker, message))
   }
+  mutating func request(_ request: Request) { list.append(.request(request)) }
   mutating func note(_ note: Note) { list.append(.note(note)) }
 }

@@ -71,8 +71,7 @@ extension JobBoard {
   ///
   /// - Returns: whether the result is accepted.
   mutating func confirm(
-    _ result: GenerationResult, _ report: JobReport, from worker: WorkerID, at now: Moment,
-    _ effects: inout Effects
+    _ result: GenerationResult, _ report: JobReport, from worker: WorkerID, _ effects: inout Effects
   ) -> Bool {
     guard var entry = entries[report.job] else { return false }
     let known = entry.unconfirmed

@@ -11,7 +11,7 @@ extension JobBoard {
       if report.job.number > created || report.job.number < 1 {
         effects.note(.invalidMessage(worker, .unknownJob(report.job)))
       } else if report.isSuccess {
-        effects.list.append(.request(.recall(report, from: worker)))
+        effects.request(.recall(report, from: worker))
       }
       return
     }
@@ -42,7 +42,7 @@ extension JobBoard {
     }
     if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
     if mustBeConfirmed(entry), case .success(let result) = report.outcome,
-      !confirm(result, report, from: worker, at: now, &effects)
+      !confirm(result, report, from: worker, &effects)
     {
       return
     }
@@ -210,7 +210,6 @@ extension JobBoard {
     suspects.remove(id)
     counts.unsettled -= 1
     counts.settled += 1
-    counts.waiting = open.count
   }
 
   mutating func endLease(_ id: JobID, of worker: WorkerID) {
@@ -242,7 +241,6 @@ extension JobBoard {
     open.insert(
       entry.job, failedOn: entry.failedOn + entry.stuckOn, attempts: entry.attempts,
       aloneFrom: isSuspect(id) ? entry.aloneFrom : nil, cannotConfirm: entry.cannotConfirm)
-    counts.waiting = open.count
   }
 }
 
@@ -294,7 +292,7 @@ extension JobBoard {
       }
       if byAddress[job.address] == nil { byAddress[job.address] = job.id }
     }
-    if !queries.isEmpty { effects.list.append(.request(.lookUp(queries))) }
+    if !queries.isEmpty { effects.request(.lookUp(queries)) }
     return settled
   }
 }

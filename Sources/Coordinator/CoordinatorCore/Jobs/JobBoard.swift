@@ -1,25 +1,22 @@
 import Domain
 
 /// The number of jobs in each state, and of events since the coordinator started.
-public struct JobCounts: Hashable, Sendable {
+struct JobCounts: Hashable, Sendable {
   /// Created and not settled.
-  public var unsettled = 0
-  public var waiting = 0
-  public var leased = 0
+  var unsettled = 0
+  var leased = 0
   /// Ended in the current phase, with a result or quarantined.
-  public var settled = 0
-  public var accepted = 0
-  public var reused = 0
-  public var failures = 0
-  public var quarantined = 0
+  var settled = 0
+  var accepted = 0
+  var reused = 0
+  var failures = 0
+  var quarantined = 0
   /// Leases taken back from a worker that was lost, did not hold the job or was stuck in it.
-  public var reassigned = 0
+  var reassigned = 0
   /// Late jobs that were given to a second worker as well.
-  public var speculated = 0
-  public var duplicatesCompared = 0
-  public var duplicatesDiffering = 0
-
-  public init() {}
+  var speculated = 0
+  var duplicatesCompared = 0
+  var duplicatesDiffering = 0
 }
 
 /// Tracks every job of the current phase that has no result yet: which workers hold it, how often
@@ -163,7 +160,7 @@ struct JobBoard: Sendable {
         putBack(job.id)
       }
     }
-    if !queries.isEmpty { effects.list.append(.request(.lookUp(queries))) }
+    if !queries.isEmpty { effects.request(.lookUp(queries)) }
   }
 
   /// Links a job to an earlier one with the same request; false if there is none.
@@ -244,7 +241,6 @@ struct JobBoard: Sendable {
     entries[id] = entry
     held[worker, default: [:]][id] = Lease(
       worker: worker, attempt: attempt, since: now, until: now + timing.leaseDuration)
-    counts.waiting = open.count
   }
 
   /// The assignments that a worker should have, to be sent again when it reconnects.

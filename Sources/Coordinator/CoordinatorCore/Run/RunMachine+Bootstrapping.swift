@@ -34,7 +34,7 @@ extension RunMachine {
         .noInstructions(replies: decisions.count, usable: usable, example: example), &effects)
     }
     state.isAwaitingPool = true
-    effects.list.append(.request(.importInstructions(decisions)))
+    effects.request(.importInstructions(decisions))
   }
 
   /// Discards the stored jobs that the plan no longer has: the user has removed their images, or

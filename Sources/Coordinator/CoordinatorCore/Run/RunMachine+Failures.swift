@@ -9,7 +9,7 @@ extension RunMachine {
     guard self.failure == nil else { return }
     self.failure = failure
     effects.note(.aborted(failure))
-    effects.list.append(.request(.fail(failure)))
+    effects.request(.fail(failure))
   }
 
   /// Aborts the run if no worker can use a model, or if too many jobs were quarantined.
@@ -65,19 +65,16 @@ extension RunMachine {
 
   /// The record that an instruction was read from.
   private func record(of purpose: JobKind) -> String? {
-    let id: InstructionID
     switch purpose {
-    case .teacherAnswer(let its), .studentAnswer(let its, _), .judgement(let its, _, _, _),
-      .newInstruction(let its, _):
-      id = its
+    case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
+      .newInstruction(let id, _):
+      state.pools[id]?.record
     case .evaluation(_, let set, let item, _):
-      return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
-    case .firstInstruction(let image, _), .features(let image, _, _): return "\(image)"
-    case .candidate(let index, _):
-      return state.candidates.dropFirst(index).first?.instruction.record
-    case .judgeCheck, .prediction, .fineTuning: return nil
+      input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
+    case .firstInstruction(let image, _), .features(let image, _, _): "\(image)"
+    case .candidate(let index, _): state.candidates.dropFirst(index).first?.instruction.record
+    case .judgeCheck, .prediction, .fineTuning: nil
     }
-    return state.pools[id]?.record
   }
 
   /// Current failures, for status and explanations.

@@ -53,7 +53,7 @@ extension RunMachine {
     case .augmenting(let iteration): openAugmentation(iteration)
     case .finished:
       for worker in scheduler.registry.ids { effects.send(worker, .drain(isRunOver: true)) }
-      effects.list.append(.request(.finish(input.recipe.completion(of: input, in: state))))
+      effects.request(.finish(input.recipe.completion(of: input, in: state)))
     }
   }
 
@@ -114,9 +114,11 @@ extension RunMachine {
       for subject in subjects {
         // The teacher does not change, so it is evaluated once.
         if subject == .teacher, iteration > 0 { continue }
-        let evaluation = EvaluationRun(subject: subject, set: set)
-        guard items > 0, !state.hasScore(evaluation, iteration: iteration) else { continue }
-        state.answersMissing[evaluation] = items
+        let isScored = state.evaluations.contains { score in
+          score.subject == subject.rawValue && score.set == set && score.iteration == iteration
+        }
+        guard items > 0, !isScored else { continue }
+        state.answersMissing[EvaluationRun(subject: subject, set: set)] = items
       }
     }
     enqueueBacklog(
@@ -162,7 +164,9 @@ extension RunMachine {
           isTruncated: job.isTruncated)
       case .evaluation(let subject, let set, _, let iteration):
         answered(EvaluationRun(subject: subject, set: set), iteration: iteration, &effects)
-      case .fineTuning(let iteration): fineTuned(iteration, student: job.student, &effects)
+      case .fineTuning(let iteration):
+        guard let student = job.student else { break }
+        finish(TrainingID(iteration: iteration), student: student, &effects)
       case .prediction: break
       }
     }
@@ -183,8 +187,7 @@ extension RunMachine {
       scored = state.scoring.filter { $0.set == evaluation.set }.sorted()
     }
     for answered in scored {
-      effects.list.append(
-        .request(.scoreEvaluation(answered.subject, set: answered.set, iteration: iteration)))
+      effects.request(.scoreEvaluation(answered.subject, set: answered.set, iteration: iteration))
     }
   }
 
@@ -264,7 +267,7 @@ extension RunMachine {
     }
     let pool = Set(state.pools.tuning.map(\.id))
     func belongs(_ purpose: JobKind) -> Bool {
-      guard case .teacherAnswer(let id) = purpose else { return isOwn(purpose, of: state.phase) }
+      guard case .teacherAnswer(let id) = purpose else { return purpose.phase == state.phase }
       return switch state.phase {
       case .answering: pool.contains(id) || state.teacherAnswers[id] == nil
       case .assessing: state.teacherAnswers[id] == nil
@@ -304,32 +307,22 @@ struct TruncatedAnswers: Sendable {
   }
 }
 
-extension RunState {
-  func hasScore(_ evaluation: EvaluationRun, iteration: Int) -> Bool {
-    evaluations.contains { score in
-      score.subject == evaluation.subject.rawValue && score.set == evaluation.set
-        && score.iteration == iteration
-    }
-  }
-}
-
 private func answer(_ text: String?) -> SettledAnswer { text.map { .text($0) } ?? .unavailable }
 
-/// Whether a job belongs to this phase.
-private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
-  switch (purpose, phase) {
-  case (.firstInstruction, _): phase == .bootstrapping
-  case (.judgeCheck, _): phase == .checkingJudge
-  case (.studentAnswer(_, let own), .assessing(let present)),
-    (.judgement(_, let own, _, _), .assessing(let present)),
-    (.newInstruction(_, let own), .augmenting(let present)),
-    (.candidate(_, let own), .selecting(let present)),
-    (.features(_, _, let own), .probing(let present)),
-    (.evaluation(_, _, _, let own), .evaluating(let present)),
-    (.fineTuning(let own), .fineTuning(let present)):
-    own == present
-  case (.teacherAnswer, _), (.studentAnswer, _), (.judgement, _), (.newInstruction, _),
-    (.candidate, _), (.features, _), (.evaluation, _), (.prediction, _), (.fineTuning, _):
-    false
+extension JobKind {
+  /// The only phase that creates such a job; nil if there are several, or none.
+  fileprivate var phase: RunPhase? {
+    switch self {
+    case .firstInstruction: .bootstrapping
+    case .judgeCheck: .checkingJudge
+    case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _):
+      .assessing(iteration: iteration)
+    case .newInstruction(_, let iteration): .augmenting(iteration: iteration)
+    case .candidate(_, let iteration): .selecting(iteration: iteration)
+    case .features(_, _, let iteration): .probing(iteration: iteration)
+    case .evaluation(_, _, _, let iteration): .evaluating(iteration: iteration)
+    case .fineTuning(let iteration): .fineTuning(iteration: iteration)
+    case .teacherAnswer, .prediction: nil
+    }
   }
 }

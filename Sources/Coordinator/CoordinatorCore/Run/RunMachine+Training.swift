@@ -13,7 +13,7 @@ extension RunMachine {
   mutating func continueProbing(_ iteration: Int, _ effects: inout Effects) -> Bool {
     if !state.probing.isDone, !state.probing.isAwaited {
       state.probing.isAwaited = true
-      effects.list.append(.request(.probe(iteration: iteration, failed: state.probing.failed)))
+      effects.request(.probe(iteration: iteration, failed: state.probing.failed))
     }
     return state.probing.isDone
   }
@@ -35,13 +35,11 @@ extension RunMachine {
   mutating func openTraining(_ id: TrainingID, at now: Moment, _ effects: inout Effects) {
     guard let begun = state.begun[id], !begun.isVoid else {
       state.awaitingDataset = id
-      effects.list.append(.request(.buildDataset(id)))
+      effects.request(.buildDataset(id))
       return
     }
     if begun.export != nil {
       state.trainingDone = true
-    } else if isTrainedExternally(id) {
-      createJobs([.fineTuning(iteration: id.iteration)], &effects)
     } else {
       start(begun, isNew: false, at: now, &effects)
     }
@@ -71,25 +69,14 @@ extension RunMachine {
       model: classifier ?? state.student(after: id.iteration - 1, base: input.student),
       dataset: dataset, arguments: arguments, stepsTotal: steps, checkpoint: nil)
     effects.persist(.trainingPlanned(plan))
-    if let classifier, steps == 0 {
-      return finish(TrainingExport(training: id, model: classifier, weights: classifier), &effects)
-    }
+    if let classifier, steps == 0 { return finish(id, student: classifier, &effects) }
     if let before = state.begun[id] {
       plan.rollbackGeneration = before.attempt + 1
       effects.persist(.rolledBack(id, attempt: plan.rollbackGeneration, toBeginning: true))
     }
     let begun = RestoredTraining(
       plan: plan, attempt: plan.rollbackGeneration, stepsCommitted: 0, lastTotals: nil, export: nil)
-    if isTrainedExternally(id) {
-      state.begun[id] = begun
-      createJobs([.fineTuning(iteration: id.iteration)], &effects)
-    } else {
-      start(begun, isNew: true, at: now, &effects)
-    }
-  }
-
-  private func isTrainedExternally(_ id: TrainingID) -> Bool {
-    settings.fineTuningCommand != nil && id != .pretraining
+    start(begun, isNew: true, at: now, &effects)
   }
 
   /// The command is part of the request, so a different command does not reuse these results.
@@ -102,17 +89,20 @@ extension RunMachine {
         seed: Int(arguments.seed & 0x7fff_ffff)))
   }
 
-  /// Handles the result of an external fine-tuning job, or its failure.
-  mutating func fineTuned(_ iteration: Int, student: Digest?, _ effects: inout Effects) {
-    guard let student else { return }
-    finish(
-      TrainingExport(
-        training: TrainingID(iteration: iteration), model: student, weights: student), &effects)
+  /// Ends a training run whose student was made without steps: by probing, or by an external
+  /// trainer.
+  mutating func finish(_ id: TrainingID, student: Digest, _ effects: inout Effects) {
+    finish(TrainingExport(training: id, model: student, weights: student), &effects)
   }
 
   private mutating func start(
     _ restored: RestoredTraining, isNew: Bool, at now: Moment, _ effects: inout Effects
   ) {
+    let id = restored.plan.training
+    if settings.fineTuningCommand != nil, id != .pretraining {
+      state.begun[id] = restored
+      return createJobs([.fineTuning(iteration: id.iteration)], &effects)
+    }
     var machine = TrainingMachine(
       restored, records: memberRecords, verification: settings.verification, isNew: isNew,
       timing: settings.timing, at: now)

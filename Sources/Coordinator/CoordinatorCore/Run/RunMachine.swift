@@ -222,7 +222,7 @@ public struct RunMachine: Sendable {
       effects.send(worker, .refused(.revoked))
       scheduler.leave(worker, .corruptedResults, &effects)
     }
-    effects.list.append(.request(.startAgain))
+    effects.request(.startAgain)
     isReplaced = true
   }
 }

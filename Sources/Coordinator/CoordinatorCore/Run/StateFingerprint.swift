@@ -41,10 +41,10 @@ extension RunMachine {
     for worker in scheduler.registry.ids { workers.combine(0, worker.incarnation) }
     let small = [
       phase, iteration, scheduler.isPaused ? 1 : 0, Int(scheduler.board.created), counts.unsettled,
-      counts.waiting,
-      counts.leased, counts.settled, counts.accepted, counts.reused, counts.failures,
-      counts.quarantined, counts.reassigned, counts.speculated, counts.duplicatesCompared,
-      counts.duplicatesDiffering, backlog.count, scheduler.registry.names.count,
+      scheduler.board.open.count, counts.leased, counts.settled, counts.accepted, counts.reused,
+      counts.failures, counts.quarantined, counts.reassigned, counts.speculated,
+      counts.duplicatesCompared, counts.duplicatesDiffering, backlog.count,
+      scheduler.registry.names.count,
     ]
     let training = [
       UInt64(training?.participants.count ?? 0), training?.attempt ?? 0,

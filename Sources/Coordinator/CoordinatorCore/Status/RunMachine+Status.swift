@@ -36,7 +36,7 @@ extension RunMachine {
       run: settings.run, phase: state.phase.name, iterations: settings.method.iterations,
       paused: scheduler.isPaused,
       jobs: StatusReport.Jobs(
-        waiting: jobs.waiting + backlog.count + judgementsToCome, leased: jobs.leased,
+        waiting: scheduler.board.open.count + backlog.count + judgementsToCome, leased: jobs.leased,
         done: jobs.settled, quarantined: jobs.quarantined, speculated: jobs.speculated,
         reassigned: jobs.reassigned),
       jobsPerSecond: rate, etaSeconds: scheduler.isPaused ? nil : remaining(rate)?.inSeconds,

@@ -322,7 +322,7 @@ struct TrainingMachine: Sendable {
     effects.persist(.shardSaved(plan.training, step: step, saved))
     let all = saving.shards.compactMap { $0 }
     if all.count == saving.shards.count {
-      effects.list.append(.request(.writeManifest(plan.training, step: step, all)))
+      effects.request(.writeManifest(plan.training, step: step, all))
     }
   }
 
