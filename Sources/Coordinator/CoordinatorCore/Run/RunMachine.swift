@@ -176,7 +176,7 @@ public struct RunMachine: Sendable {
       training?.heard(vote, of: worker, &effects)
     case .shardSaved(let id, let step, let saved):
       guard checkActive(id, for: worker, &effects) else { return }
-      training?.heard(saved, step: step, of: worker, at: now, &effects)
+      training?.heard(saved, step: step, of: worker, &effects)
     case .exported(let export):
       guard checkActive(export.training, for: worker, &effects) else { return }
       training?.heard(export, of: worker, at: now, &effects)

@@ -7,15 +7,10 @@ import Domain
 /// four standard deviations; after only one or two steps it is 10 · the longest time. It doubles
 /// with every timeout of the same step.
 struct StepTimeoutEstimator: Sendable {
-  private var perRank: [Duration] = []
-  private let first: Duration
-  private let least: Duration
+  let first: Duration
+  let least: Duration
+  private(set) var perRank: [Duration] = []
   private static let samplesMax = 33
-
-  init(first: Duration, least: Duration) {
-    self.first = first
-    self.least = least
-  }
 
   mutating func took(_ duration: Duration, ranksMax: Int) {
     perRank.append(duration / max(1, ranksMax))

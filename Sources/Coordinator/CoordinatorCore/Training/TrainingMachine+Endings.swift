@@ -81,13 +81,11 @@ extension TrainingMachine {
       mode = .between
       return
     }
-    let there = members.compactMap { worker in participants[worker].map { (worker, $0) } }
-    var (replicas, base) = placement(there)
+    var (replicas, base) = placement(members.compactMap { participants[$0] })
     // An owner may fail to send its shard, so a different replica is asked each time.
     replicas = replicas.map { $0.rotated(by: export.gatherCount) }
     export.gatherCount += 1
-    var last = newPlan(members, ranks: [], shards: replicas, &effects)
-    last.base = base
+    let last = newPlan(members, ranks: [], shards: replicas, base: base, &effects)
     for worker in members { tell(worker, .openStep(last), at: now, &effects) }
     export.plan = last
     export.gatherUntil = now + timing.stepPatienceMin

@@ -93,16 +93,10 @@ extension TrainingMachine {
     guard hasNewPeers, participants.count > 1, !isTooSoon else { return }
     hasNewPeers = false
     peersToldAt = now
-    let peers = participants.keys.sorted().map(member)
+    let peers = participants.keys.sorted().compactMap { participants[$0]?.member }
     for worker in peers.map(\.worker) {
       effects.send(worker, .testLinks(plan.training, peers.filter { $0.worker != worker }))
     }
-  }
-
-  func member(_ worker: WorkerID) -> StepMember {
-    StepMember(
-      worker: worker, endpoint: participants[worker]?.endpoint ?? "",
-      publicKey: participants[worker]?.publicKey ?? "")
   }
 
   /// Workers do not test their links at the same moment, and only all reports together show whose

@@ -127,16 +127,13 @@ extension TrainingMachine {
   }
 
   /// Assigns shards to members, with few changes to the current placement.
-  func placement(
-    _ members: [(WorkerID, Participant)]
-  ) -> (replicas: [ShardReplicas], base: TrainingBase?) {
+  func placement(_ members: [Participant]) -> (replicas: [ShardReplicas], base: TrainingBase?) {
     let shards = shards ?? 1
     let able = members.map { member in
-      ShardPlacement.Member(
-        isWhole: hasWeights(member.1), isLeaving: member.1.draining)
+      ShardPlacement.Member(isWhole: hasWeights(member), isLeaving: member.draining)
     }
     let kept = (0..<shards).map { shard in
-      members.indices.filter { members[$0].1.keeps(shard, at: position) }
+      members.indices.filter { members[$0].keeps(shard, at: position) }
     }
     if position == plan.baseStep, kept.contains(where: \.isEmpty) {
       return (
@@ -152,27 +149,29 @@ extension TrainingMachine {
   /// Assigns the virtual ranks, according to pace, to members that have the weights and are not
   /// draining. If a step is retried, members keep their ranks: with a new assignment, half of all
   /// ranks would be computed twice.
-  func ranks(_ members: [(WorkerID, Participant)], at now: Moment) -> [Int] {
-    let whole = members.indices.filter { hasWeights(members[$0].1) }
-    let staying = whole.filter { !members[$0].1.draining }
+  func ranks(_ members: [Participant], at now: Moment) -> [Int] {
+    let whole = members.indices.filter { hasWeights(members[$0]) }
+    let staying = whole.filter { !members[$0].draining }
     let able = staying.isEmpty ? whole : staying
-    let known = able.compactMap { members[$0].1.pace }
+    let known = able.compactMap { members[$0].pace }
     let usual = known.isEmpty ? 1 : median(known)
     // Small differences are noise and should not move ranks.
     let paces = able.map { member -> Double in
-      let pace = members[member].1.pace ?? usual
+      let pace = members[member].pace ?? usual
       return pace < usual * 1.25 && pace > usual / 1.25 ? usual : pace
     }
     if let check {
       // Every member gets the same number of ranks, so skip those that take several times as long.
       let quick = zip(able, paces).filter { $0.1 <= usual * 4 }.map(\.0)
       let able = quick.count > 2 ? quick : able
-      return check.owners(among: able.map { members[$0].0.name }).map { able[$0] }
+      return check.owners(among: able.map { members[$0].member.worker.name }).map { able[$0] }
     }
     guard let activeAttempt else {
       return rankOwners(virtualRanks: plan.arguments.virtualRanks, paces: paces).map { able[$0] }
     }
-    let before = activeAttempt.ranks.map { worker in whole.first { members[$0].0 == worker } }
+    let before = activeAttempt.ranks.map { worker in
+      whole.first { members[$0].member.worker == worker }
+    }
     return rankOwners(
       again: before, able: able, paces: paces,
       elapsed: known.isEmpty ? 0 : (now - activeAttempt.begun).inSeconds)

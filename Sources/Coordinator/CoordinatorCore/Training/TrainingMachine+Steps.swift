@@ -23,7 +23,7 @@ extension TrainingMachine {
           if case .exporting = mode { return nil }
           continue
         }
-        mode = .finished(result)
+        mode = .finished
         return result
       case .finished: return nil
       }
@@ -52,43 +52,35 @@ extension TrainingMachine {
     }
     let quorum = quorum(at: now)
     // The last step has no checkpoint, so its export is not paused.
-    switch decide(quorum, at: now, isPaused: isPaused && position < stepsTotal) {
+    let decision = decide(quorum, at: now, isPaused: isPaused && position < stepsTotal)
+    let (lastWait, since) = (waiting, stateMissingSince)
+    (waiting, stateMissingSince) = (nil, nil)
+    switch decision {
     case .wait(let reason):
       waiting = reason
-      if case .stateMissing = reason {
-        stateMissingSince = stateMissingSince ?? now
-      } else {
-        stateMissingSince = nil
-      }
+      if case .stateMissing = reason { stateMissingSince = since ?? now }
       return false
-    case .rollBack:
-      waiting = nil
-      stateMissingSince = nil
-      rollBack(at: now, &effects)
-      return true
+    case .rollBack: rollBack(at: now, &effects)
     case .go(let all):
-      if case .gathering(let missing) = waiting {
+      if case .gathering(let missing) = lastWait {
         for worker in missing where quorum.preparing.contains(worker) {
           records[worker.name, default: MemberRecord()].keptOthersWaiting()
         }
       }
-      waiting = nil
-      stateMissingSince = nil
-      let members = withoutDrained(all)
       if position == stepsTotal {
         mode = .exporting(Export(exporter: nil, deadline: now))
       } else {
-        open(members, at: now, &effects)
+        open(withoutDrained(all), at: now, &effects)
       }
-      return true
     }
+    return true
   }
 
   // MARK: A step
 
   /// Opens the step at `position` with these members, under a new attempt number.
   mutating func open(_ members: [WorkerID], at now: Moment, _ effects: inout Effects) {
-    let there = members.compactMap { worker in participants[worker].map { (worker, $0) } }
+    let there = members.compactMap { participants[$0] }
     let owners = ranks(there, at: now)
     var (replicas, base) = placement(there)
     // A shard's owner computes its sum, so each attempt uses a different owner.
@@ -96,13 +88,12 @@ extension TrainingMachine {
     let shares = there.indices.map { member in owners.count { $0 == member } }
     let ranksMax = shares.max() ?? 1
     // Times of earlier steps are too short if faster members computed them.
-    let longest = zip(there, shares).map { ($0.1.pace ?? 0) * Double($1) }.max() ?? 0
+    let longest = zip(there, shares).map { ($0.pace ?? 0) * Double($1) }.max() ?? 0
     let batches =
       plan.isValidation(step: position)
       ? max(1, TrainingPlan.validationSamplesMax / plan.arguments.batch) : 1
     let limit = patience.limit(ranksMax: ranksMax, timeouts: timeouts) * batches
-    var stepPlan = newPlan(members, ranks: owners, shards: replicas, &effects)
-    stepPlan.base = base
+    var stepPlan = newPlan(members, ranks: owners, shards: replicas, base: base, &effects)
     stepPlan.isComputedAnew = check != nil || disagreements > 0
     isRunning = true
     for worker in members { tell(worker, .openStep(stepPlan), at: now, &effects) }
@@ -119,7 +110,8 @@ extension TrainingMachine {
   }
 
   mutating func newPlan(
-    _ members: [WorkerID], ranks: [Int], shards: [ShardReplicas], _ effects: inout Effects
+    _ members: [WorkerID], ranks: [Int], shards: [ShardReplicas], base: TrainingBase?,
+    _ effects: inout Effects
   ) -> StepPlan {
     attempt += 1
     effects.persist(.attemptOpened(plan.training, attempt: attempt))
@@ -139,7 +131,8 @@ extension TrainingMachine {
     }
     return StepPlan(
       training: plan.training, attempt: attempt, step: position,
-      members: members.map(member), rankOwners: ranks, shards: shards, before: lastTotals)
+      members: members.compactMap { participants[$0]?.member }, rankOwners: ranks, shards: shards,
+      before: lastTotals, base: base)
   }
 
   /// - Returns: whether the attempt is over.

@@ -14,8 +14,7 @@ import ExchangePlan
 /// is sent after each step. Then it computes, and shards move to it.
 struct TrainingMachine: Sendable {
   struct Participant: Sendable {
-    var endpoint = ""
-    var publicKey = ""
+    var member: StepMember
     /// As last reported; nil if unknown.
     var trainingStatus: TrainingStatus?
     /// When it was last sent a message, which is repeated if it seems to be lost.
@@ -111,7 +110,7 @@ struct TrainingMachine: Sendable {
     case between
     case stepping(Round)
     case exporting(Export)
-    case finished(TrainingExport)
+    case finished
   }
 
   /// A checkpoint that is being uploaded. `shards` has those that are stored.
@@ -224,14 +223,10 @@ struct TrainingMachine: Sendable {
   mutating func joined(
     _ worker: WorkerID, _ hello: WorkerHello, at now: Moment, _ effects: inout Effects
   ) {
-    let known = participants[worker]
-    if known?.endpoint != hello.peerEndpoint || known?.publicKey != hello.peerPublicKey {
-      hasNewPeers = true
-    }
-    var participant = known ?? Participant(toldAt: now)
-    participant.endpoint = hello.peerEndpoint
-    participant.publicKey = hello.peerPublicKey
-    participants[worker] = participant
+    let member = StepMember(
+      worker: worker, endpoint: hello.peerEndpoint, publicKey: hello.peerPublicKey)
+    if participants[worker]?.member != member { hasNewPeers = true }
+    participants[worker, default: Participant(member: member, toldAt: now)].member = member
     tell(worker, .prepareTraining(planForJoiners), at: now, &effects)
   }
 
@@ -306,7 +301,7 @@ struct TrainingMachine: Sendable {
   }
 
   mutating func heard(
-    _ saved: SavedShard, step: Int, of worker: WorkerID, at now: Moment, _ effects: inout Effects
+    _ saved: SavedShard, step: Int, of worker: WorkerID, _ effects: inout Effects
   ) {
     guard var saving, saving.step == step, saving.shards.indices.contains(saved.shard),
       saving.owners[saved.shard] == worker
