@@ -364,21 +364,14 @@ extension RunPhase {
 
   /// Nil for an unknown phase number.
   public init?(phase: Int, iteration: Int) {
-    switch phase {
-    case 0: self = .preparing
-    case 1: self = .pretraining
-    case 2: self = .answering(iteration: iteration)
-    case 3: self = .fineTuning(iteration: iteration)
-    case 4: self = .evaluating(iteration: iteration)
-    case 5: self = .assessing(iteration: iteration)
-    case 6: self = .augmenting(iteration: iteration)
-    case 7: self = .finished
-    case 8: self = .bootstrapping
-    case 9: self = .selecting(iteration: iteration)
-    case 10: self = .checkingJudge
-    case 11: self = .probing(iteration: iteration)
-    default: return nil
-    }
+    let all: [RunPhase] = [
+      .preparing, .bootstrapping, .pretraining, .answering(iteration: iteration),
+      .probing(iteration: iteration), .fineTuning(iteration: iteration),
+      .evaluating(iteration: iteration), .checkingJudge, .selecting(iteration: iteration),
+      .assessing(iteration: iteration), .augmenting(iteration: iteration), .finished,
+    ]
+    guard let found = all.first(where: { $0.numbers.phase == phase }) else { return nil }
+    self = found
   }
 }
 

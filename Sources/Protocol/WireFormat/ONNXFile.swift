@@ -66,7 +66,7 @@ private func write(_ message: CMessage, _ node: ONNXGraph.Node) {
 }
 
 extension CField {
-  fileprivate func set(_ text: String) { bytes = Array(text.utf8) }
+  func set(_ text: String) { bytes = Array(text.utf8) }
 
   fileprivate func set(_ numbers: [Int]) {
     count = numbers.count
@@ -75,7 +75,7 @@ extension CField {
     }
   }
 
-  fileprivate func set<Item>(_ items: [Item], _ write: (CMessage, Item) -> Void) {
+  func set<Item>(_ items: [Item], _ write: (CMessage, Item) -> Void) {
     count = items.count
     for (index, item) in items.enumerated() { write(self[index].makeChild(), item) }
   }

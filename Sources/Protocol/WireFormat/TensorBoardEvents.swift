@@ -4,7 +4,7 @@ public enum TensorBoardEvent {
   ///
   /// - Parameter time: seconds since 1970.
   public static func header(at time: Double) -> [UInt8] {
-    record(at: time) { $0["file_version"].bytes = Array("brain.Event:2".utf8) }
+    record(at: time) { $0["file_version"].set("brain.Event:2") }
   }
 
   /// One point of each of several curves. Values are rounded to f32.
@@ -15,11 +15,8 @@ public enum TensorBoardEvent {
   ) -> [UInt8] {
     record(at: time) { event in
       event["step"].bits = UInt64(clamping: step)
-      let values = event["summary"].makeChild()["value"]
-      values.count = scalars.count
-      for (index, scalar) in scalars.enumerated() {
-        let value = values[index].makeChild()
-        value["tag"].bytes = Array(scalar.tag.utf8)
+      event["summary"].makeChild()["value"].set(scalars) { value, scalar in
+        value["tag"].set(scalar.tag)
         value["simple_value"].choose()
         value["simple_value"].bits = UInt64(Float(scalar.value).bitPattern)
       }
