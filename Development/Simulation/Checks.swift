@@ -71,7 +71,7 @@ extension Simulator {
 
   /// A machine that was restored from the store has the same pools as the store.
   func checkPools(after phase: RunPhase) {
-    guard let status = coordinator?.machine.status(at: .zero),
+    guard let status = coordinator?.machine.status(),
       let iteration = iterationOfPools(in: phase), status.phase == phase.name
     else { return }
     let machine = PoolSizes(tuningPool: status.tuningPool, cache: status.cachePool)
@@ -98,7 +98,7 @@ extension Simulator {
   func checkEnd() {
     if failure != nil { return checkAcknowledged() }
     guard completion != nil else {
-      let why = coordinator?.machine.explain(.phase, at: now).description
+      let why = coordinator?.machine.explain(.phase).description
       violations.append(
         .notFinished(
           after: now - Moment(sinceStart: plan.healAt), why: why ?? "no coordinator"))

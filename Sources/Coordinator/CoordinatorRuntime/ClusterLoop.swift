@@ -147,7 +147,7 @@ package actor ClusterLoop: WorkerHost {
   }
 
   package func status() -> StatusReport {
-    var status = machine.status(at: now)
+    var status = machine.status()
     (status.recent, status.journalEnd) = (recent, recorder.end)
     for (place, worker) in status.workers.enumerated() {
       status.workers[place].dropped = connections.dropped[worker.name] ?? 0
@@ -172,7 +172,7 @@ package actor ClusterLoop: WorkerHost {
       case .worker(let name): [troubles[name]].compactMap(\.self)
       case .job, .question: [String]()
       }
-    return [machine.explain(subject, at: now).description] + troubles
+    return [machine.explain(subject).description] + troubles
   }
 
   /// Connects an in-process worker. Its messages arrive as events.

@@ -104,14 +104,14 @@ public struct ReplayedRun {
 
   /// What `comd status` would have printed; nil before the first event.
   public var status: StatusReport? {
-    var status = machine?.status(at: moment)
+    var status = machine?.status()
     status?.recent = recent
     return status
   }
 
   /// What `comd explain` would have printed.
   public func explain(_ words: String?) -> String {
-    machine?.explain(ExplanationSubject(words: words), at: moment).description
+    machine?.explain(ExplanationSubject(words: words)).description
       ?? "no coordinator had started yet"
   }
 

@@ -29,7 +29,7 @@ struct ConfirmationTests {
     #expect(effects.messages(to: alice).contains(.acknowledge([JobAttempt(first.job, attempt: 1)])))
     #expect(driver.machine.acceptedResults == 0)
     #expect(
-      "\(driver.machine.explain(.job(first.job), at: driver.now))".contains("result from alice"))
+      "\(driver.machine.explain(.job(first.job)))".contains("result from alice"))
 
     effects = driver.beat(alice, credit: 1) + driver.join(bob) + driver.beat(bob, credit: 1)
     #expect(effects.assignments(to: alice).isEmpty)

@@ -31,7 +31,7 @@ struct ExternalFineTuningTests {
     var driver = driver()
     _ = join(bob, &driver, fineTunes: false)
     #expect(driver.beat(bob).assignments(to: bob).isEmpty)
-    let why = driver.machine.explain(.phase, at: driver.now).description
+    let why = driver.machine.explain(.phase).description
     #expect(why.contains("no connected worker can fine-tune"), "\(why)")
     _ = join(alice, &driver)
     let job = try #require(driver.beat(alice).assignments(to: alice).first)

@@ -49,7 +49,7 @@ struct TrainingFailureTests {
     _ = group.ready(bob)
     let again = group.fail(alice, unreadable, tries: 1)
     #expect(again.failure == nil && again.steps(to: bob).first?.members.map(\.worker) == [bob])
-    let status = group.driver.machine.explain(.phase, at: group.driver.now).description
+    let status = group.driver.machine.explain(.phase).description
     #expect(status.contains("1 worker cannot compute pretraining: alice: image"), "\(status)")
     let effects = group.fail(bob, unreadable, tries: 1)
     #expect(
@@ -211,7 +211,7 @@ struct JobFailureTests {
     _ = driver.join(alice)
     let first = driver.beat(alice, credit: 8).assignments(to: alice)
     #expect(report(&driver, first, damaged, alice).failure == nil)
-    let why = driver.machine.explain(.worker("alice"), at: driver.now).description
+    let why = driver.machine.explain(.worker("alice")).description
     #expect(why.contains("its last ones failed"), "\(why)")
     #expect(driver.pass(.seconds(4), holding: [alice: []]).assignments(to: alice).isEmpty)
     let second = driver.pass(.seconds(3), holding: [alice: []]).assignments(to: alice)

@@ -147,7 +147,7 @@ struct JobTests {
     #expect(effects.persisted.contains(.quarantined(JobID(1))))
     #expect(driver.machine.state.teacherAnswers.values.count { $0 == .unavailable } == 1)
     #expect(
-      driver.machine.explain(.job(JobID(1)), at: driver.now).description
+      driver.machine.explain(.job(JobID(1))).description
         == "job 1, the teacher's answer to instruction 1: quarantined: it failed on alice, bob, "
         + "carol: the prompt has 9 tokens (max 8)")
   }

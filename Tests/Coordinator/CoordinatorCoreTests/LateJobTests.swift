@@ -29,7 +29,7 @@ struct LateJobTests {
     #expect((twin.job, twin.attempt, twin.request) == (late.job, 2, late.request))
     #expect(effects.persisted.contains(.leased(late.job, attempt: 2, to: bob)))
     #expect(
-      "\(driver.machine.explain(.job(late.job), at: driver.now))".contains("and also on bob"))
+      "\(driver.machine.explain(.job(late.job)))".contains("and also on bob"))
     #expect(driver.machine.scheduler.board.counts.speculated == 1)
 
     let accepted = driver.report(late, "yes", from: alice)
@@ -77,7 +77,7 @@ struct LateJobTests {
     let twin = try #require(effects.assignments(to: bob).first)
     _ = driver.fail(twin, on: bob)
     #expect(
-      driver.machine.explain(.job(late.job), at: driver.now)
+      driver.machine.explain(.job(late.job))
         == .job(
           late.job,
           .leased(
@@ -134,7 +134,7 @@ struct DeadlyJobTests {
     #expect(die(&driver).jobs == [JobID(1), JobID(2), JobID(3), JobID(4)])
     #expect(die(&driver).jobs.count == 4)
     // Any of the four may be the cause, so each is run alone.
-    #expect("\(driver.machine.explain(.job(JobID(1)), at: driver.now))".contains("no worker"))
+    #expect("\(driver.machine.explain(.job(JobID(1))))".contains("no worker"))
     for round in 1...3 {
       if round == 3 {
         // Machines may also crash in succession by chance, so the last attempt is delayed.

@@ -87,7 +87,7 @@ struct MembershipTests {
     let job = try #require(driver.beat(alice, credit: 1).assignments(to: alice).first).job
     #expect(driver.handle(.disconnected(alice)).notes == [.disconnected(alice)])
     #expect(
-      driver.machine.explain(.worker("alice"), at: driver.now)
+      driver.machine.explain(.worker("alice"))
         == .worker("alice", .disconnected(.zero)))
     _ = driver.join(bob)
     let other = driver.beat(bob, credit: 1).assignments(to: bob).map(\.job)
@@ -164,7 +164,7 @@ struct MembershipTests {
     _ = driver.join(alice)
     #expect(driver.beat(alice).assignments(to: alice).isEmpty)
     #expect(
-      "\(driver.machine.explain(.job(JobID(1)), at: driver.now))"
+      "\(driver.machine.explain(.job(JobID(1))))"
         == "job 1, the teacher's answer to instruction 1: waiting: the run is paused")
     #expect(!driver.handle(.command(.resume)).assignments(to: alice).isEmpty)
   }
@@ -173,29 +173,29 @@ struct MembershipTests {
   func explanations() {
     var driver = Driver(instructions: 1)
     #expect(
-      driver.machine.explain(.phase, at: driver.now)
+      driver.machine.explain(.phase)
         == .phase(.answering(iteration: 1), [.noWorkers, .jobs(waiting: 1, leased: 0)]))
     let question = InstructionID(1)
-    let waiting = driver.machine.explain(.job(JobID(1)), at: driver.now)
+    let waiting = driver.machine.explain(.job(JobID(1)))
     #expect(waiting == .job(JobID(1), .noWorkers, kind: .teacherAnswer(question)))
-    #expect(driver.machine.explain(.question(question), at: driver.now) == waiting)
+    #expect(driver.machine.explain(.question(question)) == waiting)
     #expect(
-      driver.machine.explain(.question(InstructionID(2)), at: driver.now)
+      driver.machine.explain(.question(InstructionID(2)))
         == .quietQuestion(InstructionID(2), .answering(iteration: 1)))
     #expect(
-      driver.machine.explain(.worker("zoe"), at: driver.now) == .worker("zoe", .unknown))
+      driver.machine.explain(.worker("zoe")) == .worker("zoe", .unknown))
     _ = driver.join(alice)
     #expect(
-      driver.machine.explain(.worker("alice"), at: driver.now)
+      driver.machine.explain(.worker("alice"))
         == .worker("alice", .noCredit(holding: 0)))
     _ = driver.beat(alice)
     #expect(
-      driver.machine.explain(.job(JobID(1)), at: driver.now)
+      driver.machine.explain(.job(JobID(1)))
         == .job(
           JobID(1), .leased(to: alice, attempt: 1, listed: false, since: .zero),
           kind: .teacherAnswer(question)))
     #expect(
-      driver.machine.explain(.job(JobID(5)), at: driver.now)
+      driver.machine.explain(.job(JobID(5)))
         == .job(JobID(5), .unknown, kind: nil))
   }
 }

@@ -297,7 +297,7 @@ struct PhaseTests {
     // The jobs created in the first turn.
     var created = 8
     for done in 0..<100 {
-      let status = driver.machine.status(at: driver.now)
+      let status = driver.machine.status()
       #expect(status.phase == "answering 1")
       #expect(status.jobs.done == done && status.jobs.leased == queue.count)
       #expect(status.jobs.waiting == 100 - done - queue.count)

@@ -50,7 +50,7 @@ import Testing
       if case .slowMember(_, let slow, _) = $0 { slow.worker } else { nil }
     }
     #expect(slow == [bob])
-    let why = group.driver.machine.explain(.worker("bob"), at: group.driver.now).description
+    let why = group.driver.machine.explain(.worker("bob")).description
     #expect(why.contains("others are faster without it"), "\(why)")
     for _ in 0..<40 where plan.members.count == 1 { _ = try step() }
     #expect(plan.members.map(\.worker) == [alice, bob])

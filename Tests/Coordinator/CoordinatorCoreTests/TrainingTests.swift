@@ -72,7 +72,7 @@ struct TrainingTests {
     let plan = try #require(group.ready(bob).steps(to: alice).first)
     #expect(group.vote(alice, plan).isEmpty)
     #expect(
-      "\(group.driver.machine.explain(.phase, at: group.driver.now))"
+      "\(group.driver.machine.explain(.phase))"
         == "pretraining: step 0, attempt 1; waiting for the vote of bob (timeout 300.0 s)")
     let effects = group.vote(bob, plan)
     let totals = StepTotals(loss: 1.5, tokens: 7, sumOfSquares: 16, attempt: 1)

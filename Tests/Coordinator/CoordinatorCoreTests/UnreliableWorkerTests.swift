@@ -127,10 +127,10 @@ struct LyingWorkerTests {
       effects += group.driver.pass(.seconds(20), holding: [alice: [], bob: [], carol: []])
       plan = effects.steps(to: bob).last ?? effects.steps(to: carol).last ?? plan
     }
-    let why = group.driver.machine.explain(.worker("alice"), at: group.driver.now).description
+    let why = group.driver.machine.explain(.worker("alice")).description
     #expect(why.contains("its sums were wrong"), "\(why)")
     for name in ["bob", "carol"] {
-      let why = group.driver.machine.explain(.worker(name), at: group.driver.now).description
+      let why = group.driver.machine.explain(.worker(name)).description
       #expect(!why.contains("its sums were wrong"), "\(why)")
     }
   }

@@ -150,7 +150,7 @@ public enum WorkerReason: Hashable, Sendable, CustomStringConvertible {
 
 extension RunMachine {
   /// Why a phase or job is waiting, or what a worker is doing.
-  public func explain(_ subject: ExplanationSubject, at moment: Moment) -> Explanation {
+  public func explain(_ subject: ExplanationSubject) -> Explanation {
     switch subject {
     case .phase: .phase(state.phase, phaseReasons)
     case .job(let job): explain(job)

@@ -27,7 +27,7 @@ extension RunMachine {
   public var acceptedResults: Int { scheduler.board.counts.accepted }
 
   /// The state machine's part of the status; `ClusterLoop.status` adds the rest.
-  public func status(at moment: Moment) -> StatusReport {
+  public func status() -> StatusReport {
     let (rate, jobs) = (rates.perSecond, scheduler.board.counts)
     let away = scheduler.departures.filter { scheduler.registry.workers[$0.key] == nil }.sorted {
       $0.key < $1.key
@@ -46,7 +46,7 @@ extension RunMachine {
       away: away.prefix(StatusReport.awayMax).map {
         StatusReport.Absent(name: $0.key, doing: "has left: \($0.value)")
       },
-      waitingFor: explain(.phase, at: moment).description, troubles: troubles.map(\.description))
+      waitingFor: explain(.phase).description, troubles: troubles.map(\.description))
   }
 
   private var workers: [StatusReport.Worker] {
