@@ -204,10 +204,14 @@ struct JobFailureTests {
     #expect(!effects.persisted.contains { if case .quarantined = $0 { true } else { false } })
   }
 
-  @Test("on the only worker are retried once after a delay, then the run aborts")
-  func alone() {
+  @Test(
+    "on the only worker that can compute them are retried once after a delay, then the run aborts",
+    arguments: [false, true])
+  func alone(hasEndpoint: Bool) {
     let damaged = JobFailure.modelUnusable(teacher, "a shard is missing")
-    var driver = Driver(instructions: 100)
+    var (input, endpoint) = (testInput(), testHello(bob))
+    (input.served, endpoint.served) = hasEndpoint ? ([digest(9)], [digest(9)]) : ([], [])
+    var driver = Driver(instructions: 100, input: input)
     _ = driver.join(alice)
     let first = driver.beat(alice, credit: 8).assignments(to: alice)
     #expect(report(&driver, first, damaged, alice).failure == nil)
@@ -216,6 +220,7 @@ struct JobFailureTests {
     #expect(driver.pass(.seconds(4), holding: [alice: []]).assignments(to: alice).isEmpty)
     let second = driver.pass(.seconds(3), holding: [alice: []]).assignments(to: alice)
     #expect(!second.isEmpty)
+    if hasEndpoint { _ = driver.say(.hello(endpoint), bob) }
     #expect(report(&driver, second, damaged, alice).failure != nil)
   }
 

@@ -57,7 +57,7 @@ struct RepeatedFailures: Sendable {
   /// Whether no worker will succeed.
   ///
   /// - Parameters:
-  ///   - workers: all connected workers.
+  ///   - workers: all connected workers that could.
   ///   - isAnyoneAway: a lost worker may return; it is given `patience` to do so.
   mutating func isHopeless(
     for workers: [WorkerID], isAnyoneAway: Bool, patience: Duration, at now: Moment

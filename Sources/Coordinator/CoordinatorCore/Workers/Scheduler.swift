@@ -353,8 +353,9 @@ struct Scheduler: Sendable {
     let staying = registry.ids.filter { registry[$0]?.draining == false }
     let patience = board.timing.statePatience
     for (model, trial) in failing.sorted(by: { $0.key < $1.key }) {
+      let able = staying.filter { board.servers.mayCompute(model, $0.name) }
       let isHopeless = board.trials[model]?.failures.isHopeless(
-        for: staying, isAnyoneAway: !absentWorkers.isEmpty, patience: patience, at: now)
+        for: able, isAnyoneAway: !absentWorkers.isEmpty, patience: patience, at: now)
       if isHopeless == true { return (model, trial.failures.all) }
     }
     return nil
