@@ -21,6 +21,16 @@ struct JobTests {
     #expect(effects.messages(to: alice) == [.assign([assignment])])
   }
 
+  @Test("of a prediction leaves nothing of its image in the queue, however many there are")
+  func predictionForgets() throws {
+    let job = try #require(Driver(instructions: 1).machine.scheduler.board.entries[JobID(1)]?.job)
+    var open = PredictionScheduler(firstJob: 1, at: .zero).scheduler.board.open
+    open.insert(job, failedOn: [], attempts: 0, aloneFrom: nil, cannotConfirm: nil)
+    #expect(open.groups.count == 1)
+    open.remove(job.id)
+    #expect(open.groups.isEmpty)
+  }
+
   @Test("that an endpoint rejects is quarantined at once: its worker has already retried")
   func refusedByServer() throws {
     var input = testInput()

@@ -25,18 +25,20 @@ struct OpenJobs: Sendable {
     var lane: Lane
     var group: Digest?
   }
-  private struct Group: Sendable {
+  struct Group: Sendable {
     var home: String?
     var waiting: Set<JobID> = []
   }
 
+  /// Whether a group without jobs keeps its home, until `forgetHomes`.
+  var keepsHomes = true
   private var waiting: [JobID: Waiting] = [:]
   /// May contain jobs that have been taken or moved; `waiting` is authoritative.
   private var heaps: [Lane: Heap<JobID>] = [:]
   private var counts: [Lane: Int] = [:]
   /// `counts`, summed over homes.
   private var countsOfModels: [Digest: Int] = [:]
-  private var groups: [Digest: Group] = [:]
+  private(set) var groups: [Digest: Group] = [:]
   private var homes: [String: Set<Digest>] = [:]
   /// For each model, the lanes of results that have to be confirmed, in order of creation.
   private var confirming: [Digest: [Lane]] = [:]
@@ -104,7 +106,12 @@ struct OpenJobs: Sendable {
     waitingAlone[job] = nil
     guard let entry = waiting.removeValue(forKey: job) else { return }
     add(-1, to: entry.lane)
-    if let group = entry.group { groups[group]?.waiting.remove(job) }
+    guard let image = entry.group else { return }
+    groups[image]?.waiting.remove(job)
+    if !keepsHomes, groups[image]?.waiting.isEmpty == true {
+      setHome(of: image, to: nil)
+      groups[image] = nil
+    }
   }
 
   /// Takes the best job for a worker out of the queues.

@@ -236,7 +236,7 @@ extension RunMachine {
 extension Scheduler {
   fileprivate func reason(of job: JobID) -> JobReason {
     guard let entry = board.entries[job] else {
-      return (1...max(1, board.created)).contains(job.number) ? .ended : .unknown
+      return (1..<board.created + 1).contains(job.number) ? .ended : .unknown
     }
     switch entry.state {
     case .awaitingLookUp: return .lookedUp

@@ -22,7 +22,7 @@ public struct PredictionScheduler: Sendable {
     case fail(Trouble)
   }
 
-  private var scheduler: Scheduler
+  private(set) var scheduler: Scheduler
 
   /// - Parameter firstJob: above the numbers of all jobs that workers may hold from an earlier
   ///   coordinator.
@@ -37,6 +37,7 @@ public struct PredictionScheduler: Sendable {
       registry: WorkerRegistry(revoked: [], kernelSet: nil, protocolVersion: protocolVersion),
       board: JobBoard(created: firstJob - 1, limits: limits, timing: Timing()), absent: [], at: now)
     scheduler.knowsAllJobs = true
+    scheduler.board.open.keepsHomes = false
   }
 
   /// The number of requests that keeps the connected workers busy.
