@@ -9,7 +9,8 @@ public import ModelTypes
 public final class Compute: Sendable {
   public let threads: Int
   public let instructionSet: InstructionSet
-  public let matMul: any MatMul
+  /// Nil with the native backend.
+  let openBLAS: OpenBLASMatMul?
   /// The format in which `matmul` and `attention` multiply.
   public let matmulFormat: FloatFormat
   private let owner: Pool
@@ -30,7 +31,7 @@ public final class Compute: Sendable {
     precondition((1...256).contains(threads), "1…256 threads expected, \(threads) given")
     precondition(instructionSet <= .best, "\(instructionSet) is not supported by this processor")
     let backend = if let matMul { matMul } else { try MatMulBackend.standard() }
-    self.matMul = try backend.make()
+    openBLAS = backend == .openBLAS ? try OpenBLASMatMul() : nil
     self.threads = threads
     self.instructionSet = instructionSet
     matmulFormat = .f32
@@ -39,7 +40,7 @@ public final class Compute: Sendable {
   }
 
   private init(_ other: Compute, _ matmulFormat: FloatFormat) {
-    (threads, instructionSet, matMul) = (other.threads, other.instructionSet, other.matMul)
+    (threads, instructionSet, openBLAS) = (other.threads, other.instructionSet, other.openBLAS)
     self.matmulFormat = matmulFormat
     owner = other.owner
     unsafe pool = owner.handle
@@ -52,7 +53,9 @@ public final class Compute: Sendable {
 
   /// Identifies everything that determines the bits of a result, except the precision that the
   /// caller chooses; recorded in a run's manifest.
-  public var kernelSet: String { "comd-kernels-4+\(matMul.kernelSet(on: self))" }
+  public var kernelSet: String {
+    "comd-kernels-4+" + (openBLAS?.kernelSet ?? "native-fma-chain-1+bf16-groups-1")
+  }
 }
 
 /// The thread pool, stopped with the last `Compute` that uses it.

@@ -1,5 +1,6 @@
-import ModelTypes
+internal import CKernels
 internal import Glibc
+import ModelTypes
 
 /// The shape of one matmul `C = op(A) · op(B)`, all row-major without gaps.
 public struct MatMulShape: Equatable, Sendable {
@@ -28,7 +29,12 @@ public struct MatMulShape: Equatable, Sendable {
 
 /// The implementations of matrix multiplication.
 public enum MatMulBackend: String, CaseIterable, Sendable {
-  /// This project's own; see `NativeMatMul`.
+  /// This project's own: packed panels and register tiles in C.
+  ///
+  /// Element (i, j) is one chain of fused multiply-adds over k in order, whatever the tiling: the
+  /// bits depend only on row i of A, column j of B and the order of k, never on m, n, the threads
+  /// or the instruction set. Batch invariance and bit-identical training rely on this. In bf16 the
+  /// sums have another fixed order, that of `bf16MatMulReference`.
   case native
   case openBLAS = "openblas"
 
@@ -42,24 +48,6 @@ public enum MatMulBackend: String, CaseIterable, Sendable {
     guard InstructionSet.best == .portable, (try? OpenBLASMatMul()) != nil else { return .native }
     return .openBLAS
   }
-
-  func make() throws(KernelError) -> any MatMul {
-    switch self {
-    case .native: NativeMatMul()
-    case .openBLAS: try OpenBLASMatMul()
-    }
-  }
-}
-
-/// Multiplies matrices.
-public protocol MatMul: Sendable {
-  /// Identifies what determines the bits: backend, version, and kernels where they matter.
-  func kernelSet(on compute: Compute) -> String
-
-  /// `c = op(a) · op(b)`, or `c += …`; shapes are checked by the caller, `matmul`.
-  func multiply(
-    into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape,
-    on compute: Compute)
 }
 
 /// The right side of a matmul, op(B), in the layout that the kernels read: packed once for a matrix
@@ -111,7 +99,10 @@ public func matmul(
     "c \(c.count), a \(a.count), b \(b.count) do not fit \(shape)")
   precondition(!c.overlaps(a) && !c.overlaps(b), "the result overlaps an input")
   guard shape.m > 0, shape.n > 0 else { return }
-  compute.matMul.multiply(into: c, a, b, shape, on: compute)
+  if let openBLAS = compute.openBLAS { return openBLAS.multiply(into: c, a, b, shape, on: compute) }
+  var call = unsafe ck_matmul_args(shape, compute.matmulFormat)
+  unsafe (call.a, call.b, call.c) = (UnsafePointer(a.base), UnsafePointer(b.base), c.base)
+  unsafe ck_matmul(compute.pool, &call)
 }
 
 /// Packs the right side of a matmul for repeated use; see `PackedMatrix`.
@@ -126,7 +117,14 @@ public func pack(
   _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
 ) -> PackedMatrix? {
   precondition(b.count == shape.n * shape.k, "b \(b.count) does not fit \(shape)")
-  return compute.canReadQuantized ? NativeMatMul().pack(b, shape, in: memory, on: compute) : nil
+  guard compute.canReadQuantized else { return nil }
+  var call = unsafe ck_matmul_args(shape, compute.matmulFormat)
+  unsafe call.b = UnsafePointer(b.base)
+  let panels = memory.floats(PackedMatrix.floats(outputs: shape.n, inputs: shape.k, on: compute))
+  unsafe ck_pack(compute.pool, &call, panels.base)
+  return PackedMatrix(
+    n: shape.n, k: shape.k, codes: nil, instructionSet: compute.instructionSet,
+    matmulFormat: compute.matmulFormat, panels: panels)
 }
 
 /// Bit-identical to `matmul(into:_:_:_:on:)` with the unpacked matrix. A bias is equivalent to
@@ -150,5 +148,33 @@ public func matmul(
   b.check(on: compute)
   guard shape.m > 0, shape.n > 0 else { return }
   precondition(compute.canReadQuantized, "this backend packs nothing")
-  NativeMatMul().multiply(into: c, a, b, bias: bias, shape, on: compute)
+  var call = unsafe ck_matmul_args(shape, compute.matmulFormat)
+  unsafe (call.a, call.c) = (UnsafePointer(a.base), c.base)
+  unsafe call.bias = bias.map { unsafe UnsafePointer($0.base) }
+  guard let layout = b.codes else {
+    unsafe (call.panels, call.w8a8) = (UnsafeRawPointer(b.panels.base), b.isW8A8)
+    unsafe call.narrow = b.isNarrow
+    unsafe ck_matmul(compute.pool, &call)
+    return
+  }
+  var codes = unsafe layout.description(of: b.panels)
+  unsafe withUnsafePointer(to: &codes) { codes in
+    unsafe call.codes = codes
+    unsafe ck_matmul(compute.pool, &call)
+  }
+}
+
+extension ck_matmul_args {
+  /// The caller sets the matrices.
+  fileprivate init(_ shape: MatMulShape, _ matmulFormat: FloatFormat) {
+    unsafe self.init()
+    unsafe (m, n, k) = (shape.m, shape.n, shape.k)
+    unsafe lda = shape.transposeA ? shape.m : shape.k
+    unsafe ldb = shape.transposeB ? shape.k : shape.n
+    unsafe ldc = shape.n
+    unsafe transpose_a = shape.transposeA
+    unsafe transpose_b = shape.transposeB
+    unsafe accumulate = shape.accumulate
+    unsafe bf16 = matmulFormat == .bf16
+  }
 }

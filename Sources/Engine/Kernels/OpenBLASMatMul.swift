@@ -8,7 +8,7 @@ import ModelTypes
 /// last rows padded with zeros: a row is bit-identical in any batch and on any number of threads.
 /// The bits still depend on the kernels that OpenBLAS selects, so `kernelSet` names them.
 @safe
-struct OpenBLASMatMul: MatMul {
+struct OpenBLASMatMul: Sendable {
   // Filled once, before it is handed out, and never changed.
   nonisolated(unsafe) private let library: UnsafePointer<comd_openblas>
 
@@ -25,7 +25,7 @@ struct OpenBLASMatMul: MatMul {
     unsafe library = unsafe loaded
   }
 
-  func kernelSet(on compute: Compute) -> String {
+  var kernelSet: String {
     let config = unsafe String(cString: library.pointee.config).split(separator: " ")
     let core = unsafe String(cString: library.pointee.core)
     return "openblas-\(config.dropFirst().first ?? "unknown")-\(core)"

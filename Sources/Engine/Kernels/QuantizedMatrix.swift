@@ -59,7 +59,7 @@ public struct QuantizedLayout: Hashable, Sendable {
 
 extension Compute {
   /// Whether the backend can multiply quantised matrices directly.
-  public var canReadQuantized: Bool { matMul is NativeMatMul }
+  public var canReadQuantized: Bool { openBLAS == nil }
 }
 
 extension PackedMatrix {
