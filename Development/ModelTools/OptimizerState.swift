@@ -1,6 +1,5 @@
 public import Kernels
 import ModelTypes
-public import Transformer
 
 /// An optimizer and its state, for single-process training.
 public struct OptimizerState: Sendable {

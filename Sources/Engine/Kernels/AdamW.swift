@@ -1,73 +1,76 @@
 internal import CKernels
 internal import Glibc
+import ModelTypes
 
-/// The hyperparameters of one AdamW step.
-public struct AdamWStep: Equatable, Sendable {
-  /// 1 for the first step; corrects the bias of the moments.
-  public var index: Int
-  public var learningRate: Float
-  public var beta1: Float
-  public var beta2: Float
-  public var eps: Float
-  public var weightDecay: Float
-  /// The factor for gradients: 1 / tokens, times the clipping factor.
-  public var gradientScale: Float
+/// AdamW with its settings. It applies a gradient to any range of the weights. Every element is
+/// computed on its own, so the result does not depend on how the vector is divided.
+///
+/// - Source: Loshchilov & Hutter 2019, "Decoupled Weight Decay Regularization", algorithm 2.
+public struct Optimizer: Hashable, Sendable {
+  public var beta1: Double
+  public var beta2: Double
+  /// Added to the denominator.
+  public var epsilon: Double
+  public var weightDecay: Double
+  /// The mean gradient is scaled down to this norm; 0: no clipping.
+  public var maxGradNorm: Double
 
   public init(
-    index: Int, learningRate: Float, beta1: Float = 0.9, beta2: Float = 0.999, eps: Float = 1e-8,
-    weightDecay: Float = 0, gradientScale: Float = 1
+    betas: (first: Double, second: Double) = (0.9, 0.999),
+    epsilon: Double = 1e-8, weightDecay: Double = 0, maxGradNorm: Double = 1
   ) {
-    precondition(index >= 1, "steps count from 1, \(index) given")
-    self.index = index
-    self.learningRate = learningRate
-    self.beta1 = beta1
-    self.beta2 = beta2
-    self.eps = eps
+    (beta1, beta2) = betas
+    self.epsilon = epsilon
     self.weightDecay = weightDecay
-    self.gradientScale = gradientScale
+    self.maxGradNorm = maxGradNorm
   }
 
-  /// `1 − beta1^index` and `1 − beta2^index`.
-  var corrections: (first: Float, second: Float) {
-    (
-      Float(1 - pow(Double(beta1), Double(index))), Float(1 - pow(Double(beta2), Double(index)))
-    )
+  /// The factor for a summed gradient: `1 / tokens`, times `maxGradNorm / norm` if the norm of the
+  /// mean is larger, as in PyTorch's `clip_grad_norm_`.
+  ///
+  /// - Parameter sumOfSquares: of the whole summed gradient.
+  /// - Returns: the factor, and the mean gradient's norm before clipping.
+  public func gradientScale(sumOfSquares: Double, tokens: Int) -> (scale: Double, norm: Double) {
+    guard tokens > 0 else { return (0, 0) }
+    let norm = sumOfSquares.squareRoot() / Double(tokens)
+    let clip = maxGradNorm > 0 ? min(1, maxGradNorm / (norm + 1e-6)) : 1
+    return (clip / Double(tokens), norm)
   }
-}
 
-/// One step of AdamW with decoupled weight decay, element by element, with operations in PyTorch's
-/// order.
-///
-/// - Parameters:
-///   - parameters: (N), updated.
-///   - firstMoments: (N), updated.
-///   - secondMoments: (N), updated.
-///   - gradients: (N).
-/// - Source: Loshchilov & Hutter 2019, algorithm 2.
-public func adamW(
-  _ parameters: FloatBuffer, firstMoments: FloatBuffer, secondMoments: FloatBuffer,
-  gradients: FloatBuffer,
-  _ step: AdamWStep, on compute: Compute
-) {
-  precondition(
-    parameters.count == firstMoments.count && parameters.count == secondMoments.count
-      && parameters.count == gradients.count, "equal counts expected")
-  let (first, second) = step.corrections
-  var call = unsafe ck_adamw()
-  unsafe call.count = parameters.count
-  unsafe call.parameters = parameters.base
-  unsafe call.first = firstMoments.base
-  unsafe call.second = secondMoments.base
-  unsafe call.gradients = UnsafePointer(gradients.base)
-  unsafe call.gradient_scale = step.gradientScale
-  unsafe call.one_minus_beta1 = 1 - step.beta1
-  unsafe call.one_minus_beta2 = 1 - step.beta2
-  unsafe call.beta2 = step.beta2
-  unsafe call.rate = step.learningRate / first
-  unsafe call.sqrt_beta2_correction = second.squareRoot()
-  unsafe call.eps = step.eps
-  unsafe call.weight_decay_factor = 1 - step.learningRate * step.weightDecay
-  unsafe ck_adamw_run(compute.pool, &call)
+  /// Applies a gradient to a range of the weights, with operations in PyTorch's order.
+  ///
+  /// - Parameters:
+  ///   - gradient: (N), of the summed loss.
+  ///   - weights: (N), updated.
+  ///   - moments: the first and the second moments, (N), updated; zeros before the first step.
+  ///   - step: 0 for the first.
+  ///   - scale: as returned by `gradientScale`.
+  public func apply(
+    _ gradient: FloatBuffer, to weights: FloatBuffer, moments: [FloatBuffer], step: Int,
+    learningRate: Double, scale: Double, on compute: Compute
+  ) {
+    precondition(moments.count == optimizerMoments, "two moments expected")
+    precondition(step >= 0, "steps count from 0, \(step) given")
+    precondition(
+      (moments + [gradient]).allSatisfy { $0.count == weights.count }, "equal counts expected")
+    let (beta1, beta2, rate) = (Float(beta1), Float(beta2), Float(learningRate))
+    func biasCorrection(_ beta: Float) -> Float { Float(1 - pow(Double(beta), Double(step + 1))) }
+    var call = unsafe ck_adamw()
+    unsafe call.count = weights.count
+    unsafe call.parameters = weights.base
+    unsafe call.first = moments[0].base
+    unsafe call.second = moments[1].base
+    unsafe call.gradients = UnsafePointer(gradient.base)
+    unsafe call.gradient_scale = Float(scale)
+    unsafe call.one_minus_beta1 = 1 - beta1
+    unsafe call.one_minus_beta2 = 1 - beta2
+    unsafe call.beta2 = beta2
+    unsafe call.rate = rate / biasCorrection(beta1)
+    unsafe call.sqrt_beta2_correction = biasCorrection(beta2).squareRoot()
+    unsafe call.eps = Float(epsilon)
+    unsafe call.weight_decay_factor = 1 - rate * Float(weightDecay)
+    unsafe ck_adamw_run(compute.pool, &call)
+  }
 }
 
 /// `Σ x²` in f64, in an order fixed by the count alone.

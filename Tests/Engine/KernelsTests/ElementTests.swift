@@ -96,21 +96,18 @@ struct ElementTests {
     let start = values.floats(count)
     let gradients = (0..<3).map { _ in values.floats(count, scale: 1e-2) }
     let expected = [start.copy, FloatBuffer(zeros: count), FloatBuffer(zeros: count)]
-    func step(_ i: Int) -> AdamWStep {
-      AdamWStep(
-        index: i + 1, learningRate: 1e-3, beta2: 0.98, weightDecay: 0.05, gradientScale: 0.37)
-    }
+    let optimizer = Optimizer(betas: (0.9, 0.98), weightDecay: 0.05)
     for (i, gradient) in gradients.enumerated() {
       adamWReference(
-        expected[0], firstMoments: expected[1], secondMoments: expected[2], gradients: gradient,
-        step(i))
+        optimizer, gradient, to: expected[0], moments: [expected[1], expected[2]], step: i,
+        learningRate: 1e-3, scale: 0.37)
     }
     for compute in try everyCompute() {
       let state = [start.copy, FloatBuffer(zeros: count), FloatBuffer(zeros: count)]
       for (i, gradient) in gradients.enumerated() {
-        adamW(
-          state[0], firstMoments: state[1], secondMoments: state[2], gradients: gradient,
-          step(i), on: compute)
+        optimizer.apply(
+          gradient, to: state[0], moments: [state[1], state[2]], step: i, learningRate: 1e-3,
+          scale: 0.37, on: compute)
       }
       #expect(state.map(\.bits) == expected.map(\.bits))
     }
@@ -121,10 +118,9 @@ struct ElementTests {
     // w 1, g 0.5: m 0.05, v 0.00025, both corrected to 0.5 and 0.25;
     // w·(1 − 0.1·0.01) − 0.1·0.5/(0.5 + 1e-8) = 0.999 − 0.1
     let w = FloatBuffer([1])
-    adamW(
-      w, firstMoments: FloatBuffer(zeros: 1), secondMoments: FloatBuffer(zeros: 1),
-      gradients: FloatBuffer([0.5]),
-      AdamWStep(index: 1, learningRate: 0.1, weightDecay: 0.01), on: try Compute())
+    Optimizer(weightDecay: 0.01).apply(
+      FloatBuffer([0.5]), to: w, moments: [FloatBuffer(zeros: 1), FloatBuffer(zeros: 1)], step: 0,
+      learningRate: 0.1, scale: 1, on: try Compute())
     #expect(abs(w[0] - 0.899) < 1e-6)
   }
 

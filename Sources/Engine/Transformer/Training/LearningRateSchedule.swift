@@ -31,3 +31,12 @@ public struct LearningRateSchedule: Hashable, Sendable {
     return base * 0.5 * (1 + cos(.pi * progress))
   }
 }
+
+/// A range of the trained weights with its own learning rate.
+public struct ParameterGroup: Hashable, Sendable {
+  public var range: Range<Int>
+  public var learningRateFactor: Double
+  public init(_ range: Range<Int>, learningRateFactor: Double = 1) {
+    (self.range, self.learningRateFactor) = (range, learningRateFactor)
+  }
+}

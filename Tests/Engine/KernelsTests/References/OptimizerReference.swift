@@ -3,27 +3,23 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The reference implementation of `adamW`; bit-identical.
+/// The reference implementation of `Optimizer.apply`; bit-identical.
 func adamWReference(
-  _ parameters: FloatBuffer, firstMoments: FloatBuffer, secondMoments: FloatBuffer,
-  gradients: FloatBuffer,
-  _ step: AdamWStep
+  _ optimizer: Optimizer, _ gradient: FloatBuffer, to weights: FloatBuffer, moments: [FloatBuffer],
+  step: Int, learningRate: Float, scale: Float
 ) {
-  precondition(
-    parameters.count == firstMoments.count && parameters.count == secondMoments.count
-      && parameters.count == gradients.count, "equal counts expected")
-  let (first, second) = step.corrections
-  let rate = step.learningRate / first
-  let correction = second.squareRoot()
-  let decayFactor = 1 - step.learningRate * step.weightDecay
-  for i in 0..<parameters.count {
-    let g = gradients[i] * step.gradientScale
-    let m = firstMoments[i].addingProduct(1 - step.beta1, g - firstMoments[i])
-    let v = (secondMoments[i] * step.beta2).addingProduct((1 - step.beta2) * g, g)
-    firstMoments[i] = m
-    secondMoments[i] = v
-    let denominator = v.squareRoot() / correction + step.eps
-    parameters[i] = parameters[i] * decayFactor - rate * m / denominator
+  let (beta1, beta2) = (Float(optimizer.beta1), Float(optimizer.beta2))
+  let rate = learningRate / Float(1 - pow(Double(beta1), Double(step + 1)))
+  let correction = Float(1 - pow(Double(beta2), Double(step + 1))).squareRoot()
+  let decayFactor = 1 - learningRate * Float(optimizer.weightDecay)
+  for i in 0..<weights.count {
+    let g = gradient[i] * scale
+    let m = moments[0][i].addingProduct(1 - beta1, g - moments[0][i])
+    let v = (moments[1][i] * beta2).addingProduct((1 - beta2) * g, g)
+    moments[0][i] = m
+    moments[1][i] = v
+    let denominator = v.squareRoot() / correction + Float(optimizer.epsilon)
+    weights[i] = weights[i] * decayFactor - rate * m / denominator
   }
 }
 
