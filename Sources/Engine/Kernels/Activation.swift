@@ -6,7 +6,6 @@ public import ModelTypes
 public func activate(
   into y: FloatBuffer, _ x: FloatBuffer, _ activation: Activation, on compute: Compute
 ) {
-  precondition(x.count == y.count, "\(y.count) values expected, \(x.count) given")
   let operation: ck_element_operation =
     switch activation {
     case .silu: CK_SILU
@@ -22,7 +21,6 @@ public func activate(
 public func activateBackward(
   dx: FloatBuffer, dy: FloatBuffer, _ x: FloatBuffer, _ activation: Activation, on compute: Compute
 ) {
-  precondition(x.count == dy.count && x.count == dx.count, "equal counts expected")
   let operation: ck_element_operation =
     switch activation {
     case .silu: CK_SILU_BACK
@@ -40,7 +38,6 @@ public func gated(
   into h: FloatBuffer, gate: FloatBuffer, up: FloatBuffer, _ function: GateActivation,
   on compute: Compute
 ) {
-  precondition(gate.count == h.count && up.count == h.count, "equal counts expected")
   runElements(
     function == .silu ? CK_GATED : CK_GATED_GELU, into: h, gate, up, on: compute)
 }
@@ -54,9 +51,6 @@ public func gatedBackward(
   _ function: GateActivation,
   on compute: Compute
 ) {
-  precondition(
-    gate.count == dh.count && up.count == dh.count && dGate.count == dh.count
-      && dUp.count == dh.count, "equal counts expected")
   runElements(
     function == .silu ? CK_GATED_BACK : CK_GATED_GELU_BACK, into: dGate, and: dUp, gate, up, dh,
     on: compute)

@@ -120,6 +120,19 @@ extension ck_attention_piece {
   }
 }
 
+extension ck_attention {
+  init(
+    _ pieces: UnsafeBufferPointer<ck_attention_piece>, _ shape: AttentionShape,
+    _ matmulFormat: FloatFormat
+  ) {
+    unsafe self.init()
+    unsafe (heads, kv_heads, size) = (shape.heads, shape.keyValueHeads, shape.headSize)
+    unsafe (scale, window) = (shape.scale, shape.window ?? 0)
+    unsafe bf16 = matmulFormat == .bf16
+    unsafe (piece_count, self.pieces) = (pieces.count, pieces.baseAddress)
+  }
+}
+
 /// Passes the segments to C for one call.
 private func run(
   _ pieces: [ck_attention_piece], _ groupEnds: [Int], _ shape: AttentionShape,
@@ -129,16 +142,8 @@ private func run(
   var pieces = unsafe pieces
   unsafe withLookahead(layout.lookahead, &pieces) { pieces in
     unsafe groupEnds.withUnsafeBufferPointer { ends in
-      var call = unsafe ck_attention()
-      unsafe (call.heads, call.kv_heads, call.size) = (
-        shape.heads, shape.keyValueHeads, shape.headSize
-      )
-      unsafe call.scale = shape.scale
+      var call = unsafe ck_attention(UnsafeBufferPointer(pieces), shape, matmulFormat)
       unsafe call.causal = layout.causal
-      unsafe call.bf16 = matmulFormat == .bf16
-      unsafe call.window = shape.window ?? 0
-      unsafe call.piece_count = pieces.count
-      unsafe call.pieces = UnsafePointer(pieces.baseAddress)
       unsafe call.group_count = ends.count
       unsafe call.group_ends = ends.baseAddress
       unsafe body(&call)

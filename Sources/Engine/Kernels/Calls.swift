@@ -2,11 +2,15 @@ internal import CKernels
 
 // Calls the kernels in C: checks shapes and passes pointers.
 
-/// An operation on each element; counts are checked by the caller.
+/// An operation on each element.
+/// - Precondition: equal counts.
 func runElements(
   _ operation: ck_element_operation, into out: FloatBuffer, and second: FloatBuffer? = nil,
   _ inputs: FloatBuffer..., factor: Float = 0, on compute: Compute
 ) {
+  precondition(
+    inputs.allSatisfy { $0.count == out.count } && (second ?? out).count == out.count,
+    "\(out.count) values expected in each buffer")
   var call = unsafe ck_elements()
   unsafe call.operation = operation
   unsafe call.count = out.count
@@ -20,22 +24,13 @@ func runElements(
 }
 
 /// An operation on each row.
-/// - Precondition: whole rows of `columns`, a weight of `columns` where there is one.
+/// - Precondition: equal counts of whole rows, each as long as the weight.
 func runRows(
-  _ operation: ck_row_operation, into out: FloatBuffer, _ x: FloatBuffer, columns: Int,
-  weight: FloatBuffer? = nil, bias: FloatBuffer? = nil, plus: Float = 0, eps: Float = 0,
-  on compute: Compute
+  _ operation: ck_row_operation, into out: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer,
+  bias: FloatBuffer? = nil, plus: Float = 0, eps: Float = 0, on compute: Compute
 ) {
-  checkRows(out, x, columns: columns, weight)
-  guard columns > 0 else { return }
-  var call = unsafe ck_rows()
-  unsafe call.operation = operation
-  unsafe (call.rows, call.columns) = (x.count / columns, columns)
-  unsafe call.out = out.base
-  unsafe call.in0 = UnsafePointer(x.base)
-  unsafe call.weight = weight.map { unsafe UnsafePointer($0.base) }
+  guard var call = unsafe rowCall(operation, out, x, weight, plus: plus, eps: eps) else { return }
   unsafe call.bias = bias.map { unsafe UnsafePointer($0.base) }
-  unsafe (call.plus, call.eps) = (plus, eps)
   unsafe ck_rows_run(compute.pool, &call)
 }
 
@@ -48,20 +43,12 @@ func runNormBackward(
   on compute: Compute
 ) {
   let columns = weight.count
-  checkRows(dx, x, columns: columns, weight)
   precondition(dy.count == x.count, "\(x.count) values expected, \(dy.count) given")
   precondition(dWeight.map { $0.count == columns } ?? true, "\(columns) sums expected")
   precondition(dBias.map { $0.count == columns } ?? true, "\(columns) sums expected")
   precondition(!dx.overlaps(dy) && !dx.overlaps(x), "the result overlaps an input")
-  guard columns > 0 else { return }
-  var call = unsafe ck_rows()
-  unsafe call.operation = operation
-  unsafe (call.rows, call.columns) = (x.count / columns, columns)
-  unsafe call.out = dx.base
-  unsafe call.in0 = UnsafePointer(x.base)
+  guard var call = unsafe rowCall(operation, dx, x, weight, plus: plus, eps: eps) else { return }
   unsafe call.in1 = UnsafePointer(dy.base)
-  unsafe call.weight = UnsafePointer(weight.base)
-  unsafe (call.plus, call.eps) = (plus, eps)
   unsafe call.accumulate = accumulate
   unsafe ck_norm_backward(compute.pool, &call, dWeight?.base, dBias?.base)
 }
@@ -82,10 +69,22 @@ func runColumns(
   unsafe ck_columns_run(compute.pool, &call)
 }
 
-private func checkRows(_ out: FloatBuffer, _ x: FloatBuffer, columns: Int, _ weight: FloatBuffer?) {
-  precondition(columns > 0 || x.isEmpty, "columns expected")
+/// Nil if there are no columns.
+private func rowCall(
+  _ operation: ck_row_operation, _ out: FloatBuffer, _ x: FloatBuffer, _ weight: FloatBuffer,
+  plus: Float, eps: Float
+) -> ck_rows? {
+  let columns = weight.count
   precondition(
-    out.count == x.count && (columns == 0 || x.count % columns == 0),
+    out.count == x.count && x.count.isMultiple(of: columns),
     "rows of \(columns) expected, \(x.count) and \(out.count) values given")
-  precondition(weight.map { $0.count == columns } ?? true, "\(columns) weights expected")
+  guard columns > 0 else { return nil }
+  var call = unsafe ck_rows()
+  unsafe call.operation = operation
+  unsafe (call.rows, call.columns) = (x.count / columns, columns)
+  unsafe call.out = out.base
+  unsafe call.in0 = UnsafePointer(x.base)
+  unsafe call.weight = UnsafePointer(weight.base)
+  unsafe (call.plus, call.eps) = (plus, eps)
+  return unsafe call
 }

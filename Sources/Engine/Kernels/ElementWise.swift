@@ -3,23 +3,18 @@ internal import CKernels
 /// `y += x`.
 /// - Precondition: equal counts.
 public func add(into y: FloatBuffer, _ x: FloatBuffer, on compute: Compute) {
-  precondition(x.count == y.count, "\(y.count) values expected, \(x.count) given")
   runElements(CK_ADD, into: y, x, on: compute)
 }
 
 /// `y = a + b`; `y` may be either of them.
 /// - Precondition: equal counts.
 public func add(_ a: FloatBuffer, _ b: FloatBuffer, into y: FloatBuffer, on compute: Compute) {
-  precondition(
-    a.count == y.count && b.count == y.count,
-    "\(y.count) values expected, \(a.count) and \(b.count) given")
   runElements(CK_SUM, into: y, a, b, on: compute)
 }
 
 /// `y += a · x`, fused.
 /// - Precondition: equal counts.
 public func addScaled(into y: FloatBuffer, _ x: FloatBuffer, by a: Float, on compute: Compute) {
-  precondition(x.count == y.count, "\(y.count) values expected, \(x.count) given")
   runElements(CK_ADD_SCALED, into: y, x, factor: a, on: compute)
 }
 
@@ -58,7 +53,6 @@ public func scale(_ x: FloatBuffer, by a: Float, on compute: Compute) {
 ///   - x: (T, C).
 /// - Precondition: `x.count` is a multiple of `sums.count`.
 public func addColumnSums(into sums: FloatBuffer, _ x: FloatBuffer, on compute: Compute) {
-  precondition(x.count % sums.count == 0, "rows of \(sums.count) expected")
   runColumns(sums: sums, products: nil, x, nil, columns: sums.count, on: compute)
 }
 
@@ -72,7 +66,7 @@ public func addColumnSums(into sums: FloatBuffer, _ x: FloatBuffer, on compute: 
 public func layerScale(
   into y: FloatBuffer, _ x: FloatBuffer, scales: FloatBuffer, on compute: Compute
 ) {
-  runRows(CK_SCALE_COLUMNS, into: y, x, columns: scales.count, weight: scales, on: compute)
+  runRows(CK_SCALE_COLUMNS, into: y, x, weight: scales, on: compute)
 }
 
 /// The gradients of `layerScale`: `dx = dy · s`, `dScales += Σ rows of dy · x`.
@@ -85,12 +79,11 @@ public func layerScaleBackward(
   on compute: Compute
 ) {
   precondition(x.count == dy.count && x.count == dx.count, "equal counts expected")
-  precondition(x.count % scales.count == 0, "rows of \(scales.count) expected")
   if let dScales {
     precondition(dScales.count == scales.count, "\(scales.count) scales expected")
     runColumns(sums: nil, products: dScales, dy, x, columns: scales.count, on: compute)
   }
-  runRows(CK_SCALE_COLUMNS, into: dx, dy, columns: scales.count, weight: scales, on: compute)
+  runRows(CK_SCALE_COLUMNS, into: dx, dy, weight: scales, on: compute)
 }
 
 /// A checksum that almost certainly changes with any bit and with the order of values: it detects

@@ -15,9 +15,7 @@ public func layerNorm(
   on compute: Compute
 ) {
   precondition(bias.count == weight.count, "a bias of \(weight.count) expected")
-  runRows(
-    CK_LAYER_NORM, into: y, x, columns: weight.count, weight: weight, bias: bias, eps: eps,
-    on: compute)
+  runRows(CK_LAYER_NORM, into: y, x, weight: weight, bias: bias, eps: eps, on: compute)
 }
 
 /// The gradients of `layerNorm`: with `n = (x − mean) · r`, `r = 1 / sqrt(variance + eps)` and

@@ -154,19 +154,11 @@ public func attentionOverPages(
     k.count == batch.rows * shape.keyValueColumns && v.count == k.count,
     "(rows, kv·size) expected")
   unsafe batch.withPieces(out, q, k, v, columns: shape.columns) { pieces in
-    var call = unsafe ck_attention()
-    unsafe (call.heads, call.kv_heads, call.size) = (
-      shape.heads, shape.keyValueHeads, shape.headSize
-    )
-    unsafe call.scale = shape.scale
+    var call = unsafe ck_attention(pieces, shape, layout.precision)
     unsafe call.causal = true
-    unsafe call.window = shape.window ?? 0
-    unsafe call.piece_count = pieces.count
-    unsafe call.pieces = pieces.baseAddress
     unsafe call.page_rows = layout.rows
     unsafe call.page_keys = layout.keysOffset(layer)
     unsafe call.page_values = layout.valuesOffset(layer)
-    unsafe call.bf16 = layout.precision == .bf16
     unsafe ck_attention_forward(compute.pool, &call)
   }
 }

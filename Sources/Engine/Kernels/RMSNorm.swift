@@ -13,9 +13,7 @@ public func rmsNorm(
   into y: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer, plus: Float = 0, eps: Float,
   on compute: Compute
 ) {
-  runRows(
-    CK_RMS_NORM, into: y, x, columns: weight.count, weight: weight, plus: plus, eps: eps,
-    on: compute)
+  runRows(CK_RMS_NORM, into: y, x, weight: weight, plus: plus, eps: eps, on: compute)
 }
 
 /// The gradients of `rmsNorm`: with `r = 1 / sqrt(mean(x²) + eps)` and
