@@ -10,15 +10,12 @@ public final class Arena {
   /// The most floats ever in use at one time, including unused ends of blocks.
   public private(set) var peakCount = 0
 
-  /// - Parameter capacity: floats to reserve now; the arena grows when it needs more.
-  public init(capacity: Int = 0) {
-    if capacity > 0 { blocks.append(FloatBuffer(zeros: Self.rounded(capacity))) }
-  }
+  public init() {}
 
   /// `count` floats, aligned to 64 bytes, **not set to 0**.
   public func floats(_ count: Int) -> FloatBuffer {
     precondition(count >= 0, "a count of 0 or more expected, \(count) given")
-    let size = Self.rounded(count)
+    let size = (count + 15) & ~15
     while block < blocks.count, used + size > blocks[block].count {
       block += 1
       used = 0
@@ -44,6 +41,4 @@ public final class Arena {
 
   /// Frees everything.
   public func reset() { (block, used) = (0, 0) }
-
-  private static func rounded(_ count: Int) -> Int { (count + 15) & ~15 }
 }

@@ -67,11 +67,6 @@ public struct AttentionLayout: Equatable, Sendable {
     self.causal = causal
   }
 
-  /// Plain sequences of these lengths; each row sees itself and the rows before it.
-  public static func causal(_ lengths: [Int]) -> AttentionLayout {
-    AttentionLayout(lengths.map { Sequence(prefix: $0) }, causal: true)
-  }
-
   /// Plain sequences of these lengths; each row sees its whole sequence.
   public static func full(_ lengths: [Int]) -> AttentionLayout {
     AttentionLayout(lengths.map { Sequence(prefix: $0) }, causal: false)

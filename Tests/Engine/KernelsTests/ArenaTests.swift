@@ -5,7 +5,7 @@ import Testing
 struct ArenaTests {
   @Test("reuses the memory that a scope released, and grows without moving live buffers")
   func scopes() {
-    let arena = Arena(capacity: 32)
+    let arena = Arena()
     let kept = arena.floats(16)
     kept.fill(1)
     arena.scope { arena.floats(16).fill(2) }

@@ -200,3 +200,10 @@ private func attentionWeights(
   let sum = scores.reduce(0) { $0 + exp($1 - top) }
   return (scores.map { exp($0 - top) / sum }, top + log(sum))
 }
+
+extension AttentionLayout {
+  /// Plain sequences of these lengths; each row sees itself and the rows before it.
+  static func causal(_ lengths: [Int]) -> AttentionLayout {
+    AttentionLayout(lengths.map { Sequence(prefix: $0) }, causal: true)
+  }
+}
