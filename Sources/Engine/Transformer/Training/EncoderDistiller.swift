@@ -79,7 +79,7 @@ public final class EncoderDistiller {
     let vector = gradient ?? spare
     vector.fill(0)
     let views = GradientTargets(
-      student, .visionAndProjector, .vector(vector), from: trainedRange.lowerBound)
+      student, .visionAndProjector, GradientMemory(vector: vector), from: trainedRange.lowerBound)
     var sum = LossSum(loss: 0, tokens: 0)
     let perPass = max(1, Trainer.standardRowsPerPass / tower.config.patchCount)
     for start in stride(from: 0, to: samples.count, by: perPass) {

@@ -1,28 +1,6 @@
 import Kernels
 import ModelTypes
 
-/// Memory in which a gradient is computed: a vector, or, if all samples fit into one pass, scratch
-/// memory that the layers of the language model use one after the other.
-enum GradientMemory {
-  case vector(FloatBuffer)
-  case scratch(GradientScratch)
-
-  /// - Parameter range: a range of the gradient, within one of those in `GradientParts`.
-  func window(_ range: Range<Int>) -> FloatBuffer {
-    switch self {
-    case .vector(let vector): vector[range]
-    case .scratch(let scratch): scratch.window(range)
-    }
-  }
-
-  func clear() {
-    switch self {
-    case .vector(let vector): vector.fill(0)
-    case .scratch(let scratch): scratch.clear()
-    }
-  }
-}
-
 /// The ranges of a gradient, grouped by when they are complete.
 struct GradientParts {
   /// For each layer of the language model; empty if nothing in the layer is trained.
@@ -54,18 +32,26 @@ struct GradientParts {
   private func size(_ ranges: [Range<Int>]) -> Int { ranges.reduce(0) { $0 + $1.count } }
 }
 
-/// Memory for the largest layer, and for all non-layer parameters.
-struct GradientScratch {
+/// Memory in which a gradient is computed: a vector, or, if all samples fit into one pass, scratch
+/// memory that the layers of the language model use one after the other.
+struct GradientMemory {
   private struct Place {
     var range: Range<Int>
     var memory: FloatBuffer
   }
   /// Sorted by range.
   private let places: [Place]
+  /// What the layers share; empty in a vector.
   private let layer: FloatBuffer
   private let others: FloatBuffer
 
-  init(_ parts: GradientParts) {
+  init(vector: FloatBuffer) {
+    places = [Place(range: 0..<vector.count, memory: vector)]
+    (layer, others) = (vector[0..<0], vector)
+  }
+
+  /// Memory for the largest layer, and for all non-layer parameters.
+  init(scratchFor parts: GradientParts) {
     let layer = FloatBuffer(zeros: parts.largestLayerCount)
     let others = FloatBuffer(zeros: parts.othersCount)
     func places(_ ranges: [Range<Int>], in memory: FloatBuffer) -> [Place] {
@@ -81,6 +67,7 @@ struct GradientScratch {
     (self.layer, self.others) = (layer, others)
   }
 
+  /// - Parameter range: a range of the gradient, within one of those in `GradientParts`.
   func window(_ range: Range<Int>) -> FloatBuffer {
     if range.isEmpty { return layer[0..<0] }
     // The last place that begins at or before the start of the range.

@@ -12,10 +12,7 @@ struct GradientTargets {
   init(_ model: Model, _ trained: TrainedParts, _ gradient: GradientMemory, from start: Int) {
     let layout = model.layout
     let unused = FloatBuffer(zeros: layout.range(of: .unused).count)
-    let taker = layout.taker { range in
-      range.isEmpty
-        ? unused[0..<0] : gradient.window(range.lowerBound - start..<range.upperBound - start)
-    }
+    let taker = layout.taker { gradient.window($0.lowerBound - start..<$0.upperBound - start) }
     let take: TakeTensor<FloatBuffer> = { name, shape in
       // No output depends on these tensors, so nothing is added to their gradient.
       if let parameter = layout[name], parameter.part == .unused { return unused[parameter.range] }

@@ -29,7 +29,7 @@ public final class Trainer {
   private var cache: FeatureCache
   private let parts: GradientParts
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
-  private lazy var scratch = GradientScratch(parts)
+  private lazy var scratch = GradientMemory(scratchFor: parts)
   private lazy var spare = FloatBuffer(zeros: trainedRange.count)
   /// The cumulative cost of `gradient`, excluding its `finished` callback. The owner may reset it.
   public var cost = WorkCost()
@@ -79,7 +79,8 @@ public final class Trainer {
     let towerSeconds = cost.towerSeconds
     defer { cost.trainingSeconds += max(0, stopwatch.lap() - (cost.towerSeconds - towerSeconds)) }
     let passes = try passes(samples)
-    let memory = gradient.map { .vector($0) } ?? memory(passes: passes.count)
+    let memory =
+      gradient == nil && passes.count <= 1 ? scratch : GradientMemory(vector: gradient ?? spare)
     memory.clear()
     let targets = GradientTargets(model, trained, memory, from: trainedRange.lowerBound)
     var unreported = Set(parts.layers.indices)
@@ -95,17 +96,12 @@ public final class Trainer {
         report(
           parts.layers[layer],
           LossSum(loss: before.loss + loss, tokens: before.tokens + pass.packed.targets.count))
-        if case .scratch(let scratch) = memory { scratch.clearLayer() }
+        memory.clearLayer()
       }
     }
     for layer in unreported.sorted(by: >) { report(parts.layers[layer], sum) }
     report(parts.others, sum)
     return sum
-  }
-
-  /// The trainer's own memory for a gradient that takes this many passes.
-  private func memory(passes: Int) -> GradientMemory {
-    passes > 1 ? .vector(spare) : .scratch(scratch)
   }
 
   /// The loss of samples, without a gradient. The model may be one for inference only.
