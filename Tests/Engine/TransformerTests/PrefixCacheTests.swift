@@ -188,8 +188,8 @@ struct PromptKeyTests {
       prompt.append(7)
       var layout = ImageLayout()
       layout.append(features: 3)
-      let image = PreparedPrompt.Image(
-        key: key, layout: layout, source: .projected(FloatBuffer(zeros: 3)))
+      let image = PreparedImage(
+        key: key, layout: layout, source: .computed(FloatBuffer(zeros: 3)))
       prompt.append(image, number: numbers.number(of: key))
       return prompt
     }

@@ -8,38 +8,24 @@ extension Generator {
   /// Checks an input and loads those of its images whose features are not cached.
   /// - Throws: `InputError`, and errors from loading an image.
   func prompt(of input: ModelInput) throws -> PreparedPrompt {
-    for segment in input.segments {
-      try segment.check(
-        images: input.images.count, canSee: tower != nil, vocabulary: model.text.vocabularySize)
-    }
+    try model.check(input.segments, images: input.images.count)
     var prompt = PreparedPrompt()
     for segment in input.segments {
       switch segment {
       case .token(let token): prompt.append(token)
       case .image(let index):
-        let prepared = try prepared(input.images[index])
+        let prepared = try features.prepare(input.images[index], for: model)
         prompt.append(prepared, number: images.number(of: prepared.key))
       }
     }
     return prompt
   }
 
-  private func prepared(_ image: ModelImage) throws -> PreparedPrompt.Image {
-    if let key = image.key, let kept = features.features(of: key) {
-      return PreparedPrompt.Image(
-        key: key, layout: kept.layout, source: .projected(kept.features))
-    }
-    let pixels = try image.load()
-    let (grid, layout) = try model.arrange(pixels)
-    return PreparedPrompt.Image(
-      key: image.key, layout: layout, source: .pixels(pixels, grid))
-  }
-
   /// The embeddings of an image: (levels, tokens, hiddenSize).
-  private func projected(_ prepared: PreparedPrompt.Image, cost: inout WorkCost) -> FloatBuffer {
+  private func projected(_ prepared: PreparedImage, cost: inout WorkCost) -> FloatBuffer {
     guard let tower, let projector else { preconditionFailure("admitted without a tower") }
     switch prepared.source {
-    case .projected(let kept): return kept
+    case .computed(let kept): return kept
     case .pixels(let pixels, let grid):
       if let key = prepared.key, let kept = features.features(of: key) {
         return kept.features
@@ -50,8 +36,7 @@ extension Generator {
       let embeddings = FloatBuffer(zeros: layout.rows * width)
       arena.scope {
         let state = tower.frozenForward([pixels], grids: [grid], cost: &cost)
-        let selected = arena.floats(layout.features * projector.featureColumns)
-        projector.selectFeatures(into: selected, state.output, [grid])
+        let selected = projector.selectFeatures(state)
         let projected = arena.floats(layout.features * width)
         _ = projector.forward(selected, into: projected)
         var rows = PackedSamples()
@@ -89,8 +74,8 @@ extension Generator {
           x[target].copy(from: source[values(taken, from: rows.lowerBound)])
         }
         // The next chunk may need the rest.
-        prepared.source = .projected(embeddings)
-        requests[place].prompt.replace(part: index, with: prepared)
+        prepared.source = .computed(embeddings)
+        requests[place].prompt.parts[index] = .image(prepared)
       }
     }
   }
@@ -203,7 +188,7 @@ extension Generator {
         continue
       }
       let token = requests[place].sample(row, best: best[index], &weights)
-      requests[place].prompt.removeParts()
+      requests[place].prompt.parts.removeAll()
       let count = requests[place].request.topLogprobsCount
       if count > 0, !requests[place].request.stops.contains(token) {
         requests[place].choices.append(

@@ -1,28 +1,15 @@
-import Formats
-import Kernels
-
 /// A prompt, with the pixels or the embeddings of its images.
 struct PreparedPrompt {
   /// A token, or an image.
   enum Part {
     case token(Int32)
-    case image(Image)
+    case image(PreparedImage)
+
+    var rows: Int { if case .image(let image) = self { image.layout.rows } else { 1 } }
   }
 
-  struct Image {
-    var key: String?
-    var layout: ImageLayout
-    var source: Source
-    var rows: Int { layout.rows }
-  }
-
-  enum Source {
-    case pixels(PixelValues, ImageGrid)
-    /// (levels, tokens, hiddenSize), embeddings for the language model.
-    case projected(FloatBuffer)
-  }
-
-  private(set) var parts: [Part] = []
+  /// The generator replaces an image's pixels by its embeddings, and frees all after prefill.
+  var parts: [Part] = []
   /// One key per position: prompts with the same leading keys have the same prefix.
   private(set) var keys: [Int] = []
   private(set) var positions = RowPositions()
@@ -36,26 +23,11 @@ struct PreparedPrompt {
   }
 
   /// - Parameter number: different for every image.
-  mutating func append(_ image: Image, number: Int) {
+  mutating func append(_ image: PreparedImage, number: Int) {
     parts.append(.image(image))
     positions.append(image.layout)
     // Negative, unlike token ids; an image has fewer than 2²⁴ tokens.
-    for row in 0..<image.rows { keys.append(-1 - (number << 24 | row)) }
-  }
-
-  /// Replaces an image's pixels by its embeddings.
-  mutating func replace(part place: Int, with image: Image) { parts[place] = .image(image) }
-
-  /// Frees the parts; the keys stay.
-  mutating func removeParts() { parts.removeAll() }
-}
-
-extension PreparedPrompt.Part {
-  var rows: Int {
-    switch self {
-    case .token: 1
-    case .image(let image): image.rows
-    }
+    for row in 0..<image.layout.rows { keys.append(-1 - (number << 24 | row)) }
   }
 }
 

@@ -11,13 +11,7 @@ public import ModelTypes
 /// - Source: feature distillation, Romero et al. 2015 (FitNets), eq. 3.
 public final class EncoderDistiller {
   /// One image, preprocessed for each of the models by its `singleTileProcessor`.
-  public struct Sample: Sendable {
-    public var student: ModelImage
-    public var teacher: ModelImage
-    public init(student: ModelImage, teacher: ModelImage) {
-      (self.student, self.teacher) = (student, teacher)
-    }
-  }
+  public typealias Sample = (student: ModelImage, teacher: ModelImage)
 
   /// The range of the student's parameters that gradients cover.
   public let trainedRange: Range<Int>
@@ -120,8 +114,7 @@ public final class EncoderDistiller {
     let grids = try images.map { try projector.vlm.grid(of: singleTile($0)) }
     let tokens = projector.vlm.featureCount(of: grids[0])
     let state = tower.forward(images, grids: grids, keepsLayers: true)
-    let features = arena.floats(images.count * tokens * projector.featureColumns)
-    projector.selectFeatures(into: features, state.output, grids)
+    let features = projector.selectFeatures(state)
     // The student's tokens; then their errors; then the gradient.
     let errors = arena.floats(images.count * tokens * projector.outputs)
     let projection = projector.forward(features, into: errors)
@@ -132,11 +125,10 @@ public final class EncoderDistiller {
       sum.tokens += tokens
       scale(error, by: Float(2 * weight), on: compute)
     }
-    let (dFeatures, dOutput) = (arena.floats(features.count), arena.floats(state.output.count))
+    let dFeatures = arena.floats(features.count)
     dFeatures.fill(0)
     projector.backward(errors, projection, dFeatures: dFeatures, gradient: dProjector)
-    projector.selectFeaturesBackward(dOutput: dOutput, dFeatures, grids)
-    tower.backward(dOutput, state, gradient: dTower)
+    tower.backward(projector.selectFeaturesBackward(dFeatures, state), state, gradient: dTower)
     cost.operations += 3 * tower.operations(grids)
   }
 }

@@ -120,41 +120,32 @@ struct PackedSamples {
 }
 
 extension TrainingInput {
-  /// The number of tokens of this sample, including all branches.
+  /// The numbers of tokens in the prefix and in each branch.
   ///
   /// - Parameter rowsPerImage: the number of tokens of each image.
-  func rows(rowsPerImage: [Int]) -> Int {
-    ([prefix] + branches).joined().reduce(0) { $0 + $1.segment.rows(rowsPerImage: rowsPerImage) }
-  }
-
-  /// The number of positions of the longest sequence `prefix + branch`.
-  func positions(rowsPerImage: [Int]) -> Int {
+  func lengths(rowsPerImage: [Int]) -> AttentionLayout.Sequence {
     func count(_ segments: [TrainingSegment]) -> Int {
-      segments.reduce(0) { $0 + $1.segment.rows(rowsPerImage: rowsPerImage) }
+      segments.reduce(0) { sum, next in
+        if case .image(let index) = next.segment { sum + rowsPerImage[index] } else { sum + 1 }
+      }
     }
-    return count(prefix) + (branches.map(count).max() ?? 0)
+    return AttentionLayout.Sequence(prefix: count(prefix), branches: branches.map(count))
   }
 }
 
-extension Segment {
-  func rows(rowsPerImage: [Int]) -> Int {
-    switch self {
-    case .token: 1
-    case .image(let index): rowsPerImage[index]
-    }
-  }
-
+extension Model {
   /// Rejects indices that are out of bounds.
-  func check(images: Int, canSee: Bool, vocabulary: Int) throws(InputError) {
-    switch self {
-    case .token(let token):
-      guard token >= 0 && Int(token) < vocabulary else {
-        throw .tokenOutsideVocabulary(token, vocabulary: vocabulary)
-      }
-    case .image(let index):
-      guard canSee else { throw .cannotSee }
-      guard index >= 0 && index < images else {
-        throw .imageMissing(index: index, given: images)
+  func check(_ segments: [Segment], images: Int) throws(InputError) {
+    let vocabulary = text.vocabularySize
+    for segment in segments {
+      switch segment {
+      case .token(let token):
+        guard token >= 0 && Int(token) < vocabulary else {
+          throw .tokenOutsideVocabulary(token, vocabulary: vocabulary)
+        }
+      case .image(let index):
+        guard config.tower != nil else { throw .cannotSee }
+        guard index >= 0 && index < images else { throw .imageMissing(index: index, given: images) }
       }
     }
   }

@@ -26,7 +26,8 @@ public final class Trainer {
   private var decoder: Decoder
   /// The peak scratch memory, in floats.
   var scratchPeak: Int { arena.peakCount }
-  private var cache: FeatureCache
+  /// Image features, if the tower is frozen.
+  private var cache = FeatureCache(bytesMax: 1 << 28)
   private let parts: GradientParts
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
   private lazy var scratch = GradientMemory(scratchFor: parts)
@@ -34,11 +35,9 @@ public final class Trainer {
   /// The cumulative cost of `gradient`, excluding its `finished` callback. The owner may reset it.
   public var cost = WorkCost()
 
-  /// - Parameter featureBytesMax: memory for cached image features; used if the tower is frozen.
   public init(
     model: Model, trained: TrainedParts, compute: Compute,
-    rowsPerPass: Int = Trainer.standardRowsPerPass,
-    gradientCheckpointing: Bool = false, featureBytesMax: Int = 1 << 28
+    rowsPerPass: Int = Trainer.standardRowsPerPass, gradientCheckpointing: Bool = false
   ) {
     precondition(rowsPerPass > 0, "a pass has at least one row, not \(rowsPerPass)")
     let compute = compute.with(matmul: model.matmulFormat)
@@ -51,7 +50,6 @@ public final class Trainer {
     let computing = ModelParts(
       model, trained: trained, positions: min(model.contextLength, 1024), on: compute, arena)
     (tower, projector, decoder) = (computing.tower, computing.projector, computing.decoder)
-    cache = FeatureCache(bytesMax: featureBytesMax)
     parts = GradientParts(model.layout, trained: trainedRange, layers: model.text.layerCount)
   }
 
@@ -157,7 +155,9 @@ extension Trainer {
     for range in passes {
       arena.reset()
       let seen = try samples[range].map { sample in
-        let images = try sample.images.map(see)
+        var stopwatch = Stopwatch()
+        let images = try sample.images.map { try cache.prepare($0, for: model) }
+        if !images.isEmpty { cost.towerSeconds += stopwatch.lap() }
         try checkLength(sample, rowsPerImage: images.map(\.layout.rows))
         return images
       }
@@ -172,12 +172,13 @@ extension Trainer {
   /// Splits samples into micro-batches. Every image counts with its maximum number of tokens, so
   /// the boundaries can be found without loading images.
   private func passes(_ samples: [TrainingInput]) throws(InputError) -> [Range<Int>] {
-    for sample in samples { try checkSegments(sample) }
     let imageTokens = model.imageTokensMax
     var ranges: [Range<Int>] = []
     var (start, total) = (0, 0)
     for (index, sample) in samples.enumerated() {
-      let rows = sample.rows(rowsPerImage: sample.images.map { _ in imageTokens })
+      let segments = ([sample.prefix] + sample.branches).joined().map(\.segment)
+      try model.check(segments, images: sample.images.count)
+      let rows = sample.lengths(rowsPerImage: sample.images.map { _ in imageTokens }).rows
       if index > start && total + rows > rowsPerPass {
         ranges.append(start..<index)
         (start, total) = (index, 0)
@@ -188,37 +189,9 @@ extension Trainer {
     return ranges
   }
 
-  /// An image with its pixels, or with its features from the cache.
-  private struct SeenImage {
-    enum Source {
-      case pixels(PixelValues, ImageGrid, key: String?)
-      case kept(FloatBuffer)
-    }
-    var layout: ImageLayout
-    var source: Source
-  }
-
-  private func see(_ image: ModelImage) throws -> SeenImage {
-    if !trained.contains(.vision), let key = image.key, let kept = cache.features(of: key) {
-      return SeenImage(layout: kept.layout, source: .kept(kept.features))
-    }
-    var stopwatch = Stopwatch()
-    let pixels = try image.load()
-    cost.towerSeconds += stopwatch.lap()
-    let (grid, layout) = try model.arrange(pixels)
-    return SeenImage(layout: layout, source: .pixels(pixels, grid, key: image.key))
-  }
-
-  private func checkSegments(_ sample: TrainingInput) throws(InputError) {
-    for segment in ([sample.prefix] + sample.branches).joined() {
-      try segment.segment.check(
-        images: sample.images.count, canSee: tower != nil,
-        vocabulary: model.text.vocabularySize)
-    }
-  }
-
   private func checkLength(_ sample: TrainingInput, rowsPerImage: [Int]) throws(InputError) {
-    let positions = sample.positions(rowsPerImage: rowsPerImage)
+    let lengths = sample.lengths(rowsPerImage: rowsPerImage)
+    let positions = lengths.prefix + (lengths.branches.max() ?? 0)
     guard positions > 0 else { throw .empty }
     guard positions <= model.contextLength else {
       throw .tooLong(positions: positions, limit: model.contextLength)
@@ -228,7 +201,7 @@ extension Trainer {
     }
   }
 
-  private func pack(_ samples: ArraySlice<TrainingInput>, _ seen: [[SeenImage]]) -> Pass {
+  private func pack(_ samples: ArraySlice<TrainingInput>, _ seen: [[PreparedImage]]) -> Pass {
     var pass = Pass(firstSample: samples.startIndex)
     var feature = 0
     for (sample, images) in zip(samples, seen) {
@@ -257,10 +230,10 @@ extension Trainer {
   /// of a frozen tower are cached.
   /// - Returns: the tower's saved activations for its backward pass.
   private func fillFeatures(
-    _ features: FloatBuffer, _ images: [SeenImage], _ tower: VisionTower, _ projector: Projector
+    _ features: FloatBuffer, _ images: [PreparedImage], _ tower: VisionTower, _ projector: Projector
   ) -> VisionState {
     var (pixels, grids): ([PixelValues], [ImageGrid]) = ([], [])
-    for case .pixels(let values, let grid, _) in images.map(\.source) {
+    for case .pixels(let values, let grid) in images.map(\.source) {
       pixels.append(values)
       grids.append(grid)
     }
@@ -275,20 +248,19 @@ extension Trainer {
       state = tower.frozenForward(pixels, grids: grids, cost: &cost)
       cost.towerSeconds += stopwatch.lap()
     }
-    let computed = arena.floats(
-      grids.reduce(0) { $0 + projector.vlm.featureCount(of: $1) } * projector.featureColumns)
-    projector.selectFeatures(into: computed, state.output, grids)
+    let computed = projector.selectFeatures(state)
     var (next, row) = (0, 0)
     for image in images {
       let count = image.layout.features * projector.featureColumns
       let target = features[row..<row + count]
       row += count
       switch image.source {
-      case .kept(let kept): target.copy(from: kept)
-      case .pixels(_, _, let key):
+      case .computed(let kept): target.copy(from: kept)
+      case .pixels:
         target.copy(from: computed[next..<next + count])
         next += count
-        if !trained.contains(.vision), let key { cache.keep(target, image.layout, of: key) }
+        guard !trained.contains(.vision), let key = image.key else { continue }
+        cache.keep(target, image.layout, of: key)
       }
     }
     return state
@@ -379,9 +351,7 @@ extension Trainer {
         projected: pass.projected, dFeatures: dFeatures, dProjected: dProjected))
     projector.backward(dProjected, pass.projection, dFeatures: dFeatures, gradient: target)
     if let vision = pass.vision, let dFeatures, let gradient = targets.vision {
-      let dOutput = arena.floats(vision.output.count)
-      projector.selectFeaturesBackward(dOutput: dOutput, dFeatures, vision.grids)
-      tower.backward(dOutput, vision, gradient: gradient)
+      tower.backward(projector.selectFeaturesBackward(dFeatures, vision), vision, gradient: gradient)
     }
   }
 }

@@ -1,4 +1,18 @@
+import Formats
 import Kernels
+
+/// An image of an input, with its pixels or with what was computed from them.
+struct PreparedImage {
+  enum Source {
+    case pixels(PixelValues, ImageGrid)
+    /// In training, the tower's features; in generation, the language model's embeddings.
+    case computed(FloatBuffer)
+  }
+
+  var key: String?
+  var layout: ImageLayout
+  var source: Source
+}
 
 /// Caches image features by key, up to a memory limit; evicts the least recently used first.
 struct FeatureCache {
@@ -25,6 +39,17 @@ struct FeatureCache {
     entry.usedAt = uses
     entries[key] = entry
     return (entry.features, entry.layout)
+  }
+
+  /// Loads an image, unless its features are cached.
+  /// - Throws: `InputError`, and errors from loading the image.
+  mutating func prepare(_ image: ModelImage, for model: Model) throws -> PreparedImage {
+    if let key = image.key, let kept = features(of: key) {
+      return PreparedImage(key: key, layout: kept.layout, source: .computed(kept.features))
+    }
+    let pixels = try image.load()
+    let (grid, layout) = try model.arrange(pixels)
+    return PreparedImage(key: image.key, layout: layout, source: .pixels(pixels, grid))
   }
 
   /// Caches a copy, unless it alone exceeds the limit.

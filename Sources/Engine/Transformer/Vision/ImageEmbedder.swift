@@ -25,9 +25,7 @@ public struct ImageEmbedder {
     let projected = FloatBuffer(zeros: projector.levels * count * projector.outputs)
     tower.arena.scope {
       let state = tower.forward([image], grids: [grid], keepsLayers: false)
-      let features = tower.arena.floats(count * projector.featureColumns)
-      projector.selectFeatures(into: features, state.output, [grid])
-      _ = projector.forward(features, into: projected)
+      _ = projector.forward(projector.selectFeatures(state), into: projected)
     }
     return projected
   }

@@ -74,7 +74,7 @@ extension Model {
     for (index, marker) in markers.enumerated() {
       if index > 0 { layout.append(features: vlm.featuresPerTile(grid)) }
       for token in tokenizer?.encodeMarkup(marker) ?? [] {
-        try Segment.token(token).check(images: 0, canSee: true, vocabulary: text.vocabularySize)
+        try check([.token(token)], images: 0)
         layout.append(.token(token))
       }
     }

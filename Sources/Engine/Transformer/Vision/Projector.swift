@@ -154,32 +154,35 @@ extension Projector {
 
   /// Selects the features from the tower's output.
   ///
-  /// - Parameters:
-  ///   - features: (Σ features of the images, levels, featureSize), overwritten.
-  ///   - output: as `VisionState.output`.
-  func selectFeatures(into features: FloatBuffer, _ output: FloatBuffer, _ grids: [ImageGrid]) {
-    let ids = featureRows(grids)
-    guard vlm.traits.poolsPatches else {
-      return gatherRows(into: features, output, ids: ids, columns: patchColumns)
+  /// - Returns: (Σ features of the images, levels, featureSize), in the arena.
+  func selectFeatures(_ state: VisionState) -> FloatBuffer {
+    let ids = featureRows(state.grids)
+    let features = arena.floats(ids.count / vlm.patchesPerFeature * inputs)
+    if vlm.traits.poolsPatches {
+      features.fill(0)
+      forEachPooled(ids, features, state.output) { feature, patch, weight in
+        addScaled(into: feature, patch, by: weight, on: compute)
+      }
+    } else {
+      gatherRows(into: features, state.output, ids: ids, columns: patchColumns)
     }
-    features.fill(0)
-    forEachPooled(ids, features, output) { feature, patch, weight in
-      addScaled(into: feature, patch, by: weight, on: compute)
-    }
+    return features
   }
 
-  /// The backward pass of `selectFeatures`; `dOutput` is overwritten.
-  func selectFeaturesBackward(
-    dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [ImageGrid]
-  ) {
+  /// The backward pass of `selectFeatures`.
+  ///
+  /// - Returns: the gradient of `state.output`, in the arena.
+  func selectFeaturesBackward(_ dFeatures: FloatBuffer, _ state: VisionState) -> FloatBuffer {
+    let (ids, dOutput) = (featureRows(state.grids), arena.floats(state.output.count))
     dOutput.fill(0)
-    let ids = featureRows(grids)
-    guard vlm.traits.poolsPatches else {
-      return scatterAddRows(into: dOutput, dFeatures, ids: ids, columns: patchColumns, on: compute)
+    if vlm.traits.poolsPatches {
+      forEachPooled(ids, dFeatures, dOutput) { feature, patch, weight in
+        addScaled(into: patch, feature, by: weight, on: compute)
+      }
+    } else {
+      scatterAddRows(into: dOutput, dFeatures, ids: ids, columns: patchColumns, on: compute)
     }
-    forEachPooled(ids, dFeatures, dOutput) { feature, patch, weight in
-      addScaled(into: patch, feature, by: weight, on: compute)
-    }
+    return dOutput
   }
 
   private func forEachPooled(
