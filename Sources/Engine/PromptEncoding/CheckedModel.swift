@@ -18,9 +18,10 @@ public struct CheckedModel: Sendable {
   ///   `PromptEncoder.Mismatch`.
   public init(_ path: String, _ template: ChatTemplate?) throws {
     files = try ModelFiles(path)
-    encoder = try PromptEncoder(files)
-    (contextLength, imageTokens) = (files.contextLength, files.imageTokens)
-    let size = files.vocabularySize
+    encoder = try PromptEncoder(files.config, files.tokenizer, files.imageProcessor)
+    let outline = ModelOutline(files.config, files.imageProcessor)
+    (contextLength, imageTokens) = (outline.text.contextLength, outline.imageTokens)
+    let size = outline.text.vocabularySize
     if encoder.tokenizer.textTokenCount > size {
       throw PromptEncoder.Mismatch.otherTokenizer(
         tokens: encoder.tokenizer.textTokenCount, model: size)
@@ -38,26 +39,18 @@ public struct CheckedModel: Sendable {
   public var ownTemplate: OwnTemplate { OwnTemplate(encoder.tokenizer, files.config) }
   public var seesImages: Bool { files.seesImages }
   /// `model_type` of a vision-language model; nil for a text model.
-  public var modelType: String? {
-    if case .visionLanguage(let config) = files.config { config.modelType } else { nil }
-  }
+  public var modelType: String? { files.config.vlm?.modelType }
   /// Whether the model has a vision tower but no image processor config.
-  public var lacksImageProcessor: Bool {
-    if case .visionLanguage = files.config { !files.seesImages } else { false }
-  }
+  public var lacksImageProcessor: Bool { files.config.vlm != nil && !files.seesImages }
 
   /// - Throws: `EncoderMismatch` unless this model can learn the image tokens of `teacher`.
   public func checkEncoder(against teacher: CheckedModel) throws {
     try files.config.checkEncoder(against: teacher.files.config)
   }
 
-  /// Reads every weight once, and checks that each tensor exists in its shape and is finite.
-  ///
-  /// - Parameter onProgress: called from several threads with the number of parameters read so far
-  ///   and the number of all parameters.
-  /// - Throws: `FormatError` for the first invalid tensor.
+  /// See `ModelFiles.checkWeights`.
   public func checkWeights(
-    onProgress: @escaping @Sendable (_ done: Int, _ all: Int) -> Void = { _, _ in }
+    onProgress: @escaping @Sendable (_ done: Int, _ all: Int) -> Void
   ) throws(FormatError) {
     try files.checkWeights(onProgress: onProgress)
   }

@@ -44,20 +44,13 @@ public struct PromptEncoder: Sendable {
   private final class TableCache: Sendable { let table = Mutex<TokenTable?>(nil) }
 
   public init(_ model: Model) throws(Mismatch) {
-    guard let tokenizer = model.tokenizer else {
-      throw model.config.classifier == nil ? .noTokenizer : .classifier
-    }
-    self.tokenizer = tokenizer
-    sees = model.imageToken != nil && model.imageProcessor != nil
+    try self.init(model.config, model.tokenizer, model.imageProcessor)
   }
 
-  /// For a model that is not loaded.
-  init(_ files: ModelFiles) throws(Mismatch) {
-    guard let tokenizer = files.tokenizer else {
-      throw files.config.classifier == nil ? .noTokenizer : .classifier
-    }
+  init(_ config: ModelConfig, _ tokenizer: Tokenizer?, _ images: ImageProcessor?) throws(Mismatch) {
+    guard let tokenizer else { throw config.classifier == nil ? .noTokenizer : .classifier }
     self.tokenizer = tokenizer
-    sees = files.seesImages
+    sees = config.vlm != nil && images != nil
   }
 
   /// The tokens of a part. Images become indices into `images`; new ones are appended to it.

@@ -69,9 +69,10 @@ extension Model {
     processor.resize = .exact(.init(height: encoder.imageSize, width: encoder.imageSize))
     processor.normalization = (stored.imageProcessor ?? processor).normalization
     processor.rescaleFactor = (stored.imageProcessor ?? processor).rescaleFactor
-    return try load(
-      .classifier(config), source.merging(TensorStore(added, origin: path)), .anything,
-      imageProcessor: processor)
+    let tensors = source.merging(TensorStore(added, origin: path))
+    var model = try load(.classifier(config), tensors, .anything)
+    model.imageProcessor = processor
+    return model
   }
 
   /// Decodes an image file for a classifier, in the same way for training and prediction.

@@ -30,8 +30,6 @@ struct Decoder {
   let gate: GateActivation
   let compute: Compute
   let arena: Arena
-  /// Used for attention over packed sequences, so that its rounding matches paged attention.
-  let attending: Compute
 
   /// - Parameters:
   ///   - positions: the longest expected sequence.
@@ -48,7 +46,6 @@ struct Decoder {
     windowedLayers = Set(config.window?.layers ?? [])
     normPlus = config.traits.normsAddOne ? 1 : 0
     gate = config.traits.gate
-    attending = model.keyValues == .bf16 ? compute.with(matmul: .bf16) : compute
     self.compute = compute
     self.arena = arena
   }
@@ -285,7 +282,7 @@ extension Decoder {
     let shape = attention(in: index).shape
     let state = forward(index, x, into: y, pass) { out, q, k, v in
       Kernels.attention(
-        into: out, logSumExp: logSumExp, q: q, k: k, v: v, layout, shape, on: attending)
+        into: out, logSumExp: logSumExp, q: q, k: k, v: v, layout, shape, on: compute)
     }
     return (state, logSumExp)
   }

@@ -86,7 +86,7 @@ extension Decoder {
     Kernels.attentionBackward(
       dq: dQuery, dk: dKey, dv: dValue, dOut: dAttended, out: state.attentionValues,
       logSumExp: logSumExp, q: state.query, k: state.key, v: state.value, layout, shape,
-      on: attending)
+      on: compute)
     rotate(dQuery, positions: pass.positions, rotary, inverse: true, on: compute)
     rotate(dKey, positions: pass.positions, rotary, inverse: true, on: compute)
     let dRawQuery = furtherNormBackward(

@@ -51,13 +51,14 @@ public final class Generator {
     self.compute = compute
     self.limits = limits
     contextMax = min(limits.contextMax ?? model.contextLength, model.contextLength)
-    let parts = ModelParts(model, trained: nil, positions: contextMax, on: compute, arena)
-    (tower, projector, decoder) = (parts.tower, parts.projector, parts.decoder)
+    tower = VisionTower(model, isPacked: true, compute: compute, arena: arena)
+    projector = Projector(model, isPacked: true, compute: compute, arena: arena)
+    decoder = Decoder(model, positions: contextMax, isPacked: true, compute: compute, arena: arena)
     features = FeatureCache(bytesMax: limits.featureBytesMax, countMax: ImageNumbers.keysMax)
     let layout = PageLayout(
       layers: model.text.layerCount, rows: limits.pageRows,
       keyValueHeads: model.text.keyValueHeadCount, headSize: model.text.headSize,
-      precision: model.keyValues)
+      precision: model.isTrainable ? .f32 : model.matmulFormat)
     pool = PagePool(layout, bytesMax: limits.keyValueBytesMax)
     prefixes = PrefixCache(
       pagesMax: min(

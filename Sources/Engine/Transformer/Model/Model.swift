@@ -18,22 +18,22 @@ public struct Model: Sendable {
   public let parameters: FloatBuffer
   /// Matrices in the kernels' format, by name: packed or quantized. A model that has any is
   /// inference-only; it cannot be trained, sliced or saved.
-  let coded: [String: PackedMatrix]
+  private(set) var coded: [String: PackedMatrix] = [:]
   /// The embedding, if an inference-only model leaves it in its file.
-  let embeddingRows: TensorRows?
-  public let tokenizer: Tokenizer?
+  private(set) var embeddingRows: TensorRows?
+  public internal(set) var tokenizer: Tokenizer?
   public var imageProcessor: ImageProcessor?
   /// The sampling settings that came with the model, which are saved with it.
   public package(set) var generationConfig = GenerationConfig()
   /// The number format of matmuls with the weights, in inference and training.
   public private(set) var matmulFormat = FloatFormat.f32
-  /// The number format of keys and values, in attention and in the KV cache.
-  let keyValues: FloatFormat
   /// The cache of the vision tower's outputs, used while the tower is frozen.
   var cachedTower: CachedTower?
   /// The tower's matrices and matmul format for inference, in which training runs it while frozen.
   var frozenTower: (coded: [String: PackedMatrix], matmulFormat: FloatFormat)?
+}
 
+extension Model {
   /// - Precondition: `parameters` has the layout's count.
   public init(
     config: ModelConfig, adapters: LoRAConfig? = nil, parameters: FloatBuffer,
@@ -42,21 +42,8 @@ public struct Model: Sendable {
     let layout = ParameterLayout(config, adapters: adapters)
     precondition(parameters.count == layout.count, "\(layout.count) parameters expected")
     self.init(
-      config: config, adapters: adapters, layout: layout, parameters: parameters, coded: [:],
-      embeddingRows: nil, purpose: .anything, tokenizer: tokenizer, imageProcessor: imageProcessor)
-  }
-
-  /// - Precondition: `parameters` matches `layout`, without `coded` and `embeddingRows`.
-  init(
-    config: ModelConfig, adapters: LoRAConfig? = nil, layout: ParameterLayout,
-    parameters: FloatBuffer, coded: [String: PackedMatrix], embeddingRows: TensorRows?,
-    purpose: ModelPurpose, tokenizer: Tokenizer?, imageProcessor: ImageProcessor? = nil
-  ) {
-    (self.config, self.layout, self.parameters) = (config, layout, parameters)
-    (matmulFormat, keyValues) = (purpose.matmulFormat, purpose.matmulFormat)
-    self.adapters = adapters
-    (self.coded, self.embeddingRows) = (coded, embeddingRows)
-    (self.tokenizer, self.imageProcessor) = (tokenizer, imageProcessor)
+      config: config, adapters: adapters, layout: layout, parameters: parameters,
+      tokenizer: tokenizer, imageProcessor: imageProcessor)
   }
 
   /// Whether all parameters are floats that can be read and changed.

@@ -65,22 +65,15 @@ extension Model {
       config: config, parameters: FloatBuffer(zeros: ParameterLayout(config).count),
       tokenizer: tokenizer, imageProcessor: processor)
     model.generationConfig = language.generationConfig
-    model.copyLanguage(of: language)
-    model.copyTower(of: try load(towerConfig, StoredModel(folder).tensors, .anything))
-    try model.drawProjector(seed: seed)
-    return model
-  }
-
-  private func copyLanguage(of other: Model) {
-    parameters[layout.range(of: .language)].copy(
-      from: other.parameters[other.layout.range(of: .language)])
-  }
-
-  private func copyTower(of encoder: Model) {
+    model.parameters[model.layout.range(of: .language)].copy(
+      from: language.parameters[language.layout.range(of: .language)])
+    let encoder = try load(towerConfig, StoredModel(folder).tensors, .anything)
     for parameter in encoder.layout.parameters {
-      tensor(config.prefixes.tower + parameter.name)?.copy(
+      model.tensor(config.prefixes.tower + parameter.name)?.copy(
         from: encoder.parameters[parameter.range])
     }
+    try model.drawProjector(seed: seed)
+    return model
   }
 
   private func drawProjector(seed: UInt64) throws {

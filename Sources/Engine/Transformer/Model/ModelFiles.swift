@@ -41,13 +41,6 @@ public struct ModelFiles: Sendable {
 
   public var seesImages: Bool { config.vlm != nil && imageProcessor != nil }
 
-  /// The maximum tokens of a prompt and its answer.
-  public var contextLength: Int { config.text.contextLength }
-  /// The size of the model's vocabulary.
-  public var vocabularySize: Int { config.text.vocabularySize }
-  /// The tokens per image; for tiled models, the maximum.
-  public var imageTokens: Int { ModelOutline(config, imageProcessor).imageTokens }
-
   /// Reads every weight once, on all cores, and keeps none. Checks that each tensor exists in its
   /// shape and has finite values, and that no part of a file is missing.
   ///

@@ -16,11 +16,8 @@ extension Model {
     _ path: String, for purpose: ModelPurpose = .anything, towerCache: (any TowerCache)? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
-    var model = try load(
-      files.config, files.tensors, purpose, tokenizer: files.tokenizer,
-      imageProcessor: files.imageProcessor)
-    model.generationConfig = files.generationConfig
-    model.cachedTower = try CachedTower(files, in: towerCache)
+    var model = try load(files.config, files.tensors, purpose)
+    try model.complete(from: files, towerCache)
     return model
   }
 
@@ -39,29 +36,31 @@ extension Model {
     let layout = ParameterLayout(files.config, adapters: adapters)
     var model = Model(
       config: files.config, adapters: adapters,
-      parameters: try readParameters(layout, files.tensors), tokenizer: files.tokenizer,
-      imageProcessor: files.imageProcessor)
+      parameters: try readParameters(layout, files.tensors))
     model.drawAdapters(seed: seed)
     let tower = layout.parameters.filter { $0.part == .vision }
     let coded = try readPacked(tower, files.config, files.tensors, frozenTower)
     if !coded.isEmpty { model.frozenTower = (coded, frozenTower.matmulFormat) }
-    model.generationConfig = files.generationConfig
-    model.cachedTower = try CachedTower(files, in: towerCache)
+    try model.complete(from: files, towerCache)
     return model
+  }
+
+  /// Adds everything but the weights.
+  private mutating func complete(
+    from files: ModelFiles, _ towerCache: (any TowerCache)?
+  ) throws(FormatError) {
+    (tokenizer, imageProcessor) = (files.tokenizer, files.imageProcessor)
+    generationConfig = files.generationConfig
+    cachedTower = try CachedTower(files, in: towerCache)
   }
 
   /// - Parameter source: tensors named as in the layout.
   static func load(
-    _ config: ModelConfig, _ source: TensorStore, _ purpose: ModelPurpose,
-    tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
+    _ config: ModelConfig, _ source: TensorStore, _ purpose: ModelPurpose
   ) throws(FormatError) -> Model {
     let all = ParameterLayout(config)
     let coded = try readPacked(all.parameters, config, source, purpose)
-    guard !coded.isEmpty else {
-      return Model(
-        config: config, parameters: try readParameters(all, source), tokenizer: tokenizer,
-        imageProcessor: imageProcessor)
-    }
+    if coded.isEmpty { return Model(config: config, parameters: try readParameters(all, source)) }
     let embedding = all.parameters.first { $0.isLookedUp(config) }
     let elsewhere = all.parameters.filter { $0.part == .unused }.map(\.name)
     let layout = ParameterLayout(
@@ -70,9 +69,8 @@ extension Model {
       try source.rows(parameter.name, shape: (parameter.shape[0], parameter.shape[1]))
     }
     return Model(
-      config: config, layout: layout, parameters: try readParameters(layout, source),
-      coded: coded, embeddingRows: embeddingRows, purpose: purpose, tokenizer: tokenizer,
-      imageProcessor: imageProcessor)
+      config: config, adapters: nil, layout: layout, parameters: try readParameters(layout, source),
+      coded: coded, embeddingRows: embeddingRows, matmulFormat: purpose.matmulFormat)
   }
 }
 

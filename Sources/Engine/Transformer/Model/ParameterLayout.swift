@@ -124,18 +124,14 @@ public struct ParameterLayout: Sendable {
 
 extension ParameterLayout {
   /// The size of one part of a model.
-  public struct PartSize: Hashable, Sendable {
-    public var part: Part
-    public var tensors: Int
-    public var parameters: Int
-  }
+  public typealias PartSize = (part: Part, tensors: Int, parameters: Int)
 
   /// For each part that the model has, in the order of the vector.
   public var partSizes: [PartSize] {
     Part.allCases.compactMap { part in
       let members = parameters.filter { $0.part == part }
       guard !members.isEmpty else { return nil }
-      return PartSize(part: part, tensors: members.count, parameters: range(of: part).count)
+      return (part, members.count, range(of: part).count)
     }
   }
 }

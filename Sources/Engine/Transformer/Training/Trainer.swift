@@ -47,9 +47,13 @@ public final class Trainer {
     self.rowsPerPass = rowsPerPass
     self.gradientCheckpointing = gradientCheckpointing
     trainedRange = model.layout.range(of: trained)
-    let computing = ModelParts(
-      model, trained: trained, positions: min(model.contextLength, 1024), on: compute, arena)
-    (tower, projector, decoder) = (computing.tower, computing.projector, computing.decoder)
+    // An inference-only model has its matrices in packed form only.
+    let isPacked = { !model.isTrainable || model.layout.isPacked($0, whenTraining: trained) }
+    tower = VisionTower(model, isPacked: isPacked(.vision), compute: compute, arena: arena)
+    projector = Projector(model, isPacked: isPacked(.projector), compute: compute, arena: arena)
+    decoder = Decoder(
+      model, positions: min(model.contextLength, 1024), isPacked: isPacked(.language),
+      compute: compute, arena: arena)
     parts = GradientParts(model.layout, trained: trainedRange, layers: model.text.layerCount)
   }
 
@@ -351,7 +355,8 @@ extension Trainer {
         projected: pass.projected, dFeatures: dFeatures, dProjected: dProjected))
     projector.backward(dProjected, pass.projection, dFeatures: dFeatures, gradient: target)
     if let vision = pass.vision, let dFeatures, let gradient = targets.vision {
-      tower.backward(projector.selectFeaturesBackward(dFeatures, vision), vision, gradient: gradient)
+      tower.backward(
+        projector.selectFeaturesBackward(dFeatures, vision), vision, gradient: gradient)
     }
   }
 }
