@@ -136,7 +136,7 @@ public actor LocalBackend: Backend {
 
   /// The number of positions that an image takes in a prompt.
   public func positions(of image: PixelValues) throws(InputError) -> Int {
-    try generator.positions(of: image)
+    try model.arrange(image).layout.rows
   }
 
   // MARK: The decode loop

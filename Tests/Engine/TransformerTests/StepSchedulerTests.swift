@@ -119,7 +119,7 @@ struct StepSchedulerTests {
         return
       }
     }
-    #expect(scheduler.runningIDs.isEmpty && scheduler.waitingIDs.isEmpty)
+    #expect(scheduler.running.isEmpty && scheduler.waiting.isEmpty)
   }
 }
 

@@ -30,8 +30,6 @@ struct ConstrainedRequests {
   }
 
   private var entries: [Int: Entry] = [:]
-  /// The constrained request that each branch request belongs to, by id.
-  private var owners: [Int: Int] = [:]
   /// Branch requests have negative ids, which callers never use.
   private var lastID = 0
 
@@ -45,9 +43,7 @@ struct ConstrainedRequests {
 
   /// - Returns: the branch requests to cancel as well.
   mutating func cancel(_ id: Int) -> [Int] {
-    guard let entry = entries.removeValue(forKey: id) else { return [] }
-    for request in entry.asked.keys { owners[request] = nil }
-    return Array(entry.asked.keys)
+    entries.removeValue(forKey: id).map { Array($0.asked.keys) } ?? []
   }
 
   /// Records the result of a branch; returns nil if its request is no longer active. The caller
@@ -55,7 +51,7 @@ struct ConstrainedRequests {
   mutating func take(
     _ request: Int, _ result: Result<GeneratedAnswer, any Error>, _ cost: WorkCost
   ) -> Outcome? {
-    guard let id = owners.removeValue(forKey: request),
+    guard let id = entries.first(where: { $0.value.asked[request] != nil })?.key,
       let branch = entries[id]?.asked.removeValue(forKey: request)
     else { return nil }
     guard case .success(let answer) = result else { return .ended((id, result, cost)) }
@@ -67,10 +63,7 @@ struct ConstrainedRequests {
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
     let known = entry.tree.branches.indices.map { entry.known[$0] ?? nil }
     whole.probabilities = entry.tree.probabilities(known, temperature: entry.temperature)
-    let reported =
-      entry.temperature > 0
-      ? whole.probabilities
-      : entry.tree.probabilities(known, temperature: entry.reportedTemperature)
+    let reported = entry.tree.probabilities(known, temperature: entry.reportedTemperature)
     whole.choiceLogprobs = reported.map { log($0) }
     return .ended((id, .success(whole), entry.cost))
   }
@@ -96,7 +89,6 @@ struct ConstrainedRequests {
       // Only the first branch prefills the prompt; the others' few tokens are not worth caching.
       request.sharesPrompt = entry.known.isEmpty && entry.asked.isEmpty
       entry.asked[lastID] = index
-      owners[lastID] = id
       new.append(request)
     }
     entries[id] = entry

@@ -1,4 +1,4 @@
-public import Formats
+import Formats
 public import ModelTypes
 public import Kernels
 
@@ -86,11 +86,6 @@ public final class Generator {
 
   /// Whether the features of the image with this key are cached, so that its pixels are not needed.
   public func hasFeatures(of key: String) -> Bool { features.features(of: key) != nil }
-
-  /// The number of positions that an image takes in a prompt.
-  public func positions(of image: PixelValues) throws(InputError) -> Int {
-    try model.arrange(image).layout.rows
-  }
 
   /// Adds a request; it waits for a batch slot and for memory.
   ///
@@ -231,14 +226,12 @@ extension Generator {
     let unused = match.pages.count { !pool.isUsed($0) }
     guard pool.usedCount + promisedPages + unused + own <= pool.capacity else { return .noMemory }
     requests[place].hasBegun = true
-    for page in match.pages {
-      pool.use(page)
-      requests[place].append(page, pool.memory(page))
-    }
+    for page in match.pages { pool.use(page) }
+    requests[place].pages = match.pages
     requests[place].length = match.pages.count * pool.layout.rows
     if let partial = match.partial, let page = takePage(sparing: partial.page) {
       pool.memory(page).copy(from: pool.memory(partial.page))
-      requests[place].append(page, pool.memory(page))
+      requests[place].pages.append(page)
       requests[place].length += partial.rows
     }
     let cached = requests[place].length
@@ -259,8 +252,7 @@ extension Generator {
       next.prompt.keys.starts(with: ended.prompt.keys)
     else { return false }
     var next = next
-    for (page, memory) in zip(ended.pages, ended.memory) { next.append(page, memory) }
-    (next.hasBegun, next.length) = (true, ended.length)
+    (next.hasBegun, next.pages, next.length) = (true, ended.pages, ended.length)
     next.cost.tokensRead = next.prompt.rows - ended.length
     requests[place] = next
     scheduler.replace(
@@ -290,7 +282,7 @@ extension Generator {
     requests[place].length += rows
     while requests[place].pages.count < pool.layout.pages(requests[place].length) {
       guard let page = takePage() else { preconditionFailure("a reserved page is missing") }
-      requests[place].append(page, pool.memory(page))
+      requests[place].pages.append(page)
     }
   }
 

@@ -119,8 +119,8 @@ extension Generator {
         positions.rows.append(requests[place].prompt.positions[row])
       }
       extend(place, by: part.rows)
-      batch.append(
-        pages: requests[place].memory, length: requests[place].length, newRows: part.rows)
+      let pages = requests[place].pages.map { pool.memory($0) }
+      batch.append(pages: pages, length: requests[place].length, newRows: part.rows)
       if !requests[place].isReading { predicted.append((place, Int32(first + part.rows - 1))) }
     }
     batch.lookahead = positions.lookahead

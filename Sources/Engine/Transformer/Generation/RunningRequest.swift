@@ -13,9 +13,8 @@ struct RunningRequest {
   private var schema: SchemaConstraint?
   /// Whether it is running, with its pages reserved.
   var hasBegun = false
-  /// In order of positions; `memory` has the content of each page.
-  private(set) var pages: [PagePool.Page] = []
-  private(set) var memory: [FloatBuffer] = []
+  /// In order of positions.
+  var pages: [PagePool.Page] = []
   /// Positions whose keys and values are in the pages.
   var length = 0
   var tokens: [Int32] = []
@@ -39,11 +38,6 @@ struct RunningRequest {
 
   /// Whether prefill is still in progress.
   var isReading: Bool { length < prompt.rows }
-
-  mutating func append(_ page: PagePool.Page, _ memory: FloatBuffer) {
-    pages.append(page)
-    self.memory.append(memory)
-  }
 
   /// Adds the layers' work for the last `rows` tokens to its cost.
   mutating func charge(rows: Int, secondsPerRow: Double, _ config: DecoderConfig) {

@@ -23,7 +23,7 @@ struct StepScheduler {
     case noMemory
   }
 
-  private struct Entry: Equatable {
+  struct Entry: Equatable {
     var id: Int
     var priority: Int
     var arrival: Int
@@ -43,8 +43,8 @@ struct StepScheduler {
   /// The token budget of a step; an image with bidirectional attention is never split to fit it.
   let rowsMax: Int
   /// By priority, then arrival.
-  private var waiting: [Entry] = []
-  private var running: [Entry] = []
+  private(set) var waiting: [Entry] = []
+  private(set) var running: [Entry] = []
   private var arrivals = 0
 
   /// - Precondition: `rowsMax > batchMax`, so that a full decode batch leaves a budget for prefill.
@@ -52,9 +52,6 @@ struct StepScheduler {
     precondition(batchMax > 0 && rowsMax > batchMax, "\(rowsMax) rows for \(batchMax) requests")
     (self.batchMax, self.rowsMax) = (batchMax, rowsMax)
   }
-
-  var waitingIDs: [Int] { waiting.map(\.id) }
-  var runningIDs: [Int] { running.map(\.id) }
 
   /// - Parameters:
   ///   - priority: higher goes first.

@@ -45,7 +45,7 @@ package struct ImageLayout: Hashable, Sendable {
   var isBidirectional = false
   package private(set) var runs: [Run] = []
   private(set) var features = 0
-  private(set) var rows = 0
+  package private(set) var rows = 0
 
   mutating func append(_ run: Run) {
     runs.append(run)
