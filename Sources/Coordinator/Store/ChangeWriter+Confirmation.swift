@@ -70,11 +70,11 @@ extension ChangeWriter {
       """
       UPDATE job_states SET state = 4, holder = NULL
       WHERE state IN (0, 1) OR job IN (SELECT id FROM jobs WHERE iteration >= ?1
-          AND (?2 OR purpose <> \(PurposeColumns.firstInstruction)))
-        OR (job IN (SELECT id FROM jobs WHERE purpose = \(PurposeColumns.teacherAnswer))
+          AND (?2 OR purpose <> \(PurposeCode.firstInstruction.rawValue)))
+        OR (job IN (SELECT id FROM jobs WHERE purpose = \(PurposeCode.teacherAnswer.rawValue))
           AND result IN (SELECT id FROM results WHERE length(address) < 32))
         OR job IN (SELECT j.id FROM jobs j JOIN instructions i ON i.id = j.instruction
-          WHERE j.purpose = \(PurposeColumns.teacherAnswer) AND \(isAddedSince))
+          WHERE j.purpose = \(PurposeCode.teacherAnswer.rawValue) AND \(isAddedSince))
       """, [iteration, phase == .bootstrapping])
     try db.run("DELETE FROM instructions WHERE \(isAddedSince)", [iteration])
     try db.run(

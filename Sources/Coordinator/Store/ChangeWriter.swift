@@ -39,13 +39,9 @@ struct ChangeWriter {
     case .assessed(let instruction, let iteration, let assessment):
       try assess(instruction, iteration, assessment)
     case .proposed(let source, let iteration, let outcome):
-      let columns = ProposalColumns(outcome)
       try db.run(
         "INSERT OR REPLACE INTO proposals VALUES (?, ?, ?, ?, ?, ?)",
-        [
-          source.number, iteration, columns.outcome, columns.instruction, columns.rougeL,
-          columns.form,
-        ])
+        [source.number, iteration] + outcome.columns)
     case .trainingPlanned(let plan): try keep(plan)
     case .attemptOpened(let training, let attempt):
       try db.run(
@@ -141,14 +137,10 @@ struct ChangeWriter {
   }
 
   private func create(_ job: Job) throws {
-    let purpose = PurposeColumns(job.purpose)
+    let request: SQLValues = [job.address, job.request.canonicalBytes]
     try db.run(
       "INSERT OR IGNORE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      [
-        job.id.number, purpose.purpose, purpose.iteration, purpose.instruction,
-        purpose.presentation, purpose.judgeAttempt, purpose.subject, purpose.set, purpose.item,
-        job.address, job.request.canonicalBytes,
-      ])
+      [job.id.number] + job.purpose.columns + request)
     try db.run(
       "INSERT OR IGNORE INTO job_states VALUES (?, 0, 0, NULL, NULL, NULL)", [job.id.number])
   }

@@ -11,152 +11,121 @@ enum JobStateCode: Int {
   case discarded
 }
 
-/// The columns of `jobs j` that `PurposeColumns` holds.
+enum PurposeCode: Int, SQLValue {
+  case teacherAnswer = 0
+  case studentAnswer, judgement, newInstruction, evaluation, fineTuning, firstInstruction
+  case judgeCheck, candidate, features
+
+  var stored: StoredValue { rawValue.stored }
+}
+
+enum ProposalCode: Int, SQLValue {
+  case admitted = 0
+  case empty, form, tooSimilar, failed
+
+  var stored: StoredValue { rawValue.stored }
+}
+
+/// The columns of `jobs j` that hold a job's purpose.
 let purposeColumns = """
   j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt, j.subject, j.eval_set,
   j.item
   """
 
-/// A job's purpose in columns; those that do not apply are null.
-struct PurposeColumns {
-  var purpose: Int
-  var iteration: Int?
-  var instruction: Int64?
-  var presentation: Int?
-  var judgeAttempt: Int?
-  var subject: String?
-  var set: Int?
-  var item: Int?
-}
-
-extension PurposeColumns {
-  static let teacherAnswer = 0
-  static let studentAnswer = 1
-  /// Requests for new instructions.
-  static let newInstruction = 3
-  /// `subject` is the image's digest in hex, and `item` the turn.
-  static let firstInstruction = 6
-  /// `item` is the index of the pair, or of the candidate.
-  static let judgeCheck = 7
-  static let candidate = 8
-  /// `subject` is the image's digest in hex, and `item` the encoder.
-  static let features = 9
-
-  init(_ purpose: JobKind) {
-    switch purpose {
-    case .teacherAnswer(let instruction):
-      self.init(purpose: PurposeColumns.teacherAnswer, instruction: instruction.number)
-    case .studentAnswer(let instruction, let iteration):
-      self.init(
-        purpose: PurposeColumns.studentAnswer, iteration: iteration,
-        instruction: instruction.number)
-    case .judgement(let instruction, let iteration, let order, let attempt):
-      self.init(
-        purpose: 2, iteration: iteration, instruction: instruction.number,
-        presentation: order.rawValue, judgeAttempt: attempt)
+extension JobKind {
+  /// The values of `purposeColumns`; those that do not apply are null.
+  var columns: SQLValues {
+    func row(
+      _ code: PurposeCode, iteration: Int?, instruction: InstructionID? = nil,
+      order: PresentationOrder? = nil, attempt: Int? = nil, subject: String? = nil,
+      set: Int? = nil, item: Int? = nil
+    ) -> SQLValues {
+      [code, iteration, instruction?.number, order?.rawValue, attempt, subject, set, item]
+    }
+    return switch self {
+    case .teacherAnswer(let id): row(.teacherAnswer, iteration: nil, instruction: id)
+    case .studentAnswer(let id, let iteration):
+      row(.studentAnswer, iteration: iteration, instruction: id)
+    case .judgement(let id, let iteration, let order, let attempt):
+      row(.judgement, iteration: iteration, instruction: id, order: order, attempt: attempt)
     case .newInstruction(let source, let iteration):
-      self.init(
-        purpose: PurposeColumns.newInstruction, iteration: iteration, instruction: source.number)
+      row(.newInstruction, iteration: iteration, instruction: source)
     case .evaluation(let subject, let set, let item, let iteration):
-      self.init(
-        purpose: 4, iteration: iteration, subject: subject.rawValue, set: set, item: item)
-    case .judgeCheck(let pair, let order, let attempt):
-      self.init(
-        purpose: PurposeColumns.judgeCheck, iteration: 1, presentation: order.rawValue,
-        judgeAttempt: attempt, item: pair)
-    case .candidate(let index, let iteration):
-      self.init(purpose: PurposeColumns.candidate, iteration: iteration, item: index)
-    case .features(let image, let encoder, let iteration):
-      self.init(
-        purpose: PurposeColumns.features, iteration: iteration, subject: image.hex, item: encoder)
-    case .prediction: preconditionFailure("a run has no predictions")
-    case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
+      row(.evaluation, iteration: iteration, subject: subject.rawValue, set: set, item: item)
+    case .fineTuning(let iteration): row(.fineTuning, iteration: iteration)
     case .firstInstruction(let image, let turn):
-      self.init(
-        purpose: PurposeColumns.firstInstruction, iteration: 0, subject: image.hex, item: turn)
-    }
-  }
-
-  var value: JobKind? {
-    let order = presentation.flatMap { PresentationOrder(rawValue: $0) }
-    switch purpose {
-    case 0: return instruction.map { .teacherAnswer(InstructionID($0)) }
-    case 1:
-      guard let instruction, let iteration else { return nil }
-      return .studentAnswer(InstructionID(instruction), iteration: iteration)
-    case 2:
-      guard let instruction, let iteration, let judgeAttempt, let order else { return nil }
-      return .judgement(
-        InstructionID(instruction), iteration: iteration, order: order, attempt: judgeAttempt)
-    case PurposeColumns.newInstruction:
-      guard let instruction, let iteration else { return nil }
-      return .newInstruction(from: InstructionID(instruction), iteration: iteration)
-    case 4:
-      guard let subject = subject.flatMap({ EvaluationSubject(rawValue: $0) }), let set, let item,
-        let iteration
-      else { return nil }
-      return .evaluation(subject, set: set, item: item, iteration: iteration)
-    case 5: return iteration.map { .fineTuning(iteration: $0) }
-    case PurposeColumns.firstInstruction:
-      guard let image = subject.flatMap({ Digest(hex: $0) }), let item else { return nil }
-      return .firstInstruction(image: image, turn: item)
-    case PurposeColumns.judgeCheck:
-      guard let item, let judgeAttempt, let order else { return nil }
-      return .judgeCheck(pair: item, order: order, attempt: judgeAttempt)
-    case PurposeColumns.candidate:
-      guard let item, let iteration else { return nil }
-      return .candidate(item, iteration: iteration)
-    case PurposeColumns.features:
-      guard let image = subject.flatMap({ Digest(hex: $0) }), let item, let iteration else {
-        return nil
-      }
-      return .features(image: image, encoder: item, iteration: iteration)
-    default: return nil
+      row(.firstInstruction, iteration: 0, subject: image.hex, item: turn)
+    case .judgeCheck(let pair, let order, let attempt):
+      row(.judgeCheck, iteration: 1, order: order, attempt: attempt, item: pair)
+    case .candidate(let index, let iteration): row(.candidate, iteration: iteration, item: index)
+    case .features(let image, let encoder, let iteration):
+      row(.features, iteration: iteration, subject: image.hex, item: encoder)
+    case .prediction: preconditionFailure("a run has no predictions")
     }
   }
 }
 
-/// The outcome of a proposal in columns.
-struct ProposalColumns {
-  static let admitted = 0
-  static let empty = 1
-  static let form = 2
-  static let tooSimilar = 3
-  static let failed = 4
-
-  var outcome: Int
-  var instruction: Int64?
-  var rougeL: Double?
-  var form: String?
+extension ProposalOutcome {
+  /// The values of `outcome`, `instruction`, `rouge_l` and `form`.
+  var columns: SQLValues {
+    switch self {
+    case .admitted(let id): [ProposalCode.admitted, id.number, nil, nil]
+    case .rejected(.empty): [ProposalCode.empty, nil, nil, nil]
+    case .rejected(.form(let words)): [ProposalCode.form, nil, nil, words]
+    case .rejected(.tooSimilar(let id, let score)): [ProposalCode.tooSimilar, id.number, score, nil]
+    case .rejected(.failed): [ProposalCode.failed, nil, nil, nil]
+    }
+  }
 }
 
-extension ProposalColumns {
-  init(_ outcome: ProposalOutcome) {
-    self.outcome = ProposalColumns.failed
-    switch outcome {
-    case .admitted(let id):
-      (self.outcome, instruction) = (ProposalColumns.admitted, id.number)
-    case .rejected(.empty): self.outcome = ProposalColumns.empty
-    case .rejected(.form(let words)): (self.outcome, form) = (ProposalColumns.form, words)
-    case .rejected(.tooSimilar(let id, let rougeL)):
-      (self.outcome, instruction, self.rougeL) = (ProposalColumns.tooSimilar, id.number, rougeL)
-    case .rejected(.failed): self.outcome = ProposalColumns.failed
+extension Fields {
+  /// Reads `purposeColumns`, which follow the first field.
+  func purpose() throws -> JobKind {
+    func given<Value>(_ value: Value?) throws -> Value {
+      guard let value else { throw damaged(1) }
+      return value
+    }
+    let code = try PurposeCode(rawValue: integer(1, in: .counts))
+    let iteration = try optionalInteger(2, in: .iterations)
+    let id = try isNull(3) ? nil : InstructionID(ordinal(3))
+    let order = try optionalInteger(4, in: .counts).flatMap(PresentationOrder.init(rawValue:))
+    let (attempt, subject) = try (optionalInteger(5, in: .counts), optionalText(6) ?? "")
+    let (set, item) = try (optionalInteger(7, in: .counts), optionalInteger(8, in: .counts))
+    return switch try given(code) {
+    case .teacherAnswer: try .teacherAnswer(given(id))
+    case .studentAnswer: try .studentAnswer(given(id), iteration: given(iteration))
+    case .judgement:
+      try .judgement(
+        given(id), iteration: given(iteration), order: given(order), attempt: given(attempt))
+    case .newInstruction: try .newInstruction(from: given(id), iteration: given(iteration))
+    case .evaluation:
+      try .evaluation(
+        given(EvaluationSubject(rawValue: subject)), set: given(set), item: given(item),
+        iteration: given(iteration))
+    case .fineTuning: try .fineTuning(iteration: given(iteration))
+    case .firstInstruction:
+      try .firstInstruction(image: given(Digest(hex: subject)), turn: given(item))
+    case .judgeCheck:
+      try .judgeCheck(pair: given(item), order: given(order), attempt: given(attempt))
+    case .candidate: try .candidate(given(item), iteration: given(iteration))
+    case .features:
+      try .features(
+        image: given(Digest(hex: subject)), encoder: given(item), iteration: given(iteration))
     }
   }
 
-  var value: ProposalOutcome? {
-    switch outcome {
-    case ProposalColumns.admitted: instruction.map { .admitted(InstructionID($0)) }
-    case ProposalColumns.empty: .rejected(.empty)
-    case ProposalColumns.form: form.map { .rejected(.form($0)) }
-    case ProposalColumns.tooSimilar:
-      if let instruction, let rougeL {
-        .rejected(.tooSimilar(to: InstructionID(instruction), rougeL: rougeL))
-      } else {
-        nil
-      }
-    case ProposalColumns.failed: .rejected(.failed)
-    default: nil
+  /// Reads `ProposalOutcome.columns`, starting at `first`.
+  func proposal(from first: Int) throws -> ProposalOutcome {
+    let code = try ProposalCode(rawValue: integer(first, in: .counts))
+    let id = try isNull(first + 1) ? nil : InstructionID(ordinal(first + 1))
+    let rougeL = try isNull(first + 2) ? nil : real(first + 2)
+    return switch (code, id, rougeL, try optionalText(first + 3)) {
+    case (.admitted, let id?, _, _): .admitted(id)
+    case (.empty, _, _, _): .rejected(.empty)
+    case (.form, _, _, let words?): .rejected(.form(words))
+    case (.tooSimilar, let id?, let rougeL?, _): .rejected(.tooSimilar(to: id, rougeL: rougeL))
+    case (.failed, _, _, _): .rejected(.failed)
+    default: throw damaged(first)
     }
   }
 }
@@ -177,8 +146,4 @@ extension [Int32] {
 extension Date {
   /// Milliseconds since 1970.
   var milliseconds: Int64 { Int64((timeIntervalSince1970 * 1000).rounded()) }
-
-  init(milliseconds: Int64) {
-    self.init(timeIntervalSince1970: Double(milliseconds) / 1000)
-  }
 }

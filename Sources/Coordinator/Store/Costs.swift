@@ -8,7 +8,7 @@ extension ChangeWriter {
   /// Adds the cost of an attempt to the phase in which its result arrives.
   func add(_ cost: WorkCost, of job: JobID) throws {
     let sql = "SELECT j.id, \(purposeColumns) FROM jobs j WHERE j.id = ?"
-    guard let purpose = try db.rows(sql, [job.number], db.purpose).first else { return }
+    guard let purpose = try db.rows(sql, [job.number], { try $0.purpose() }).first else { return }
     let (phase, iteration) = try db.phase().numbers
     let epoch = if case .features(_, let encoder, _) = purpose { encoder } else { 0 }
     let key: SQLValues = [phase, iteration, purpose.role.rawValue, epoch]

@@ -173,7 +173,7 @@ extension Database {
     }
     let ids = examples.map { "\($0.id)" }.joined(separator: ",")
     let teacher = try teacherAnswers(among: ids)
-    let student = try answers(PurposeColumns.studentAnswer, iteration: choice.iteration, among: ids)
+    let student = try answers(.studentAnswer, iteration: choice.iteration, among: ids)
     let written = try rows(
       """
       SELECT p.source, i.text, i.id FROM proposals p JOIN instructions i ON i.id = p.instruction

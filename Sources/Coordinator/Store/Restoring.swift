@@ -71,13 +71,14 @@ extension Database {
     let references = try rows(
       "SELECT instruction, reference FROM instruction_details WHERE reference NOT NULL \(chosen)"
     ) { (try $0.ordinal(0), try $0.text(1)) }
-    return try answers(PurposeColumns.teacherAnswer, iteration: nil, among: ids)
+    return try answers(.teacherAnswer, iteration: nil, among: ids)
       .merging(references) { teacher, _ in teacher }
   }
 
   /// Result texts of the jobs with this purpose, by instruction.
   /// - Parameter ids: comma-separated instruction IDs; nil selects all.
-  func answers(_ purpose: Int, iteration: Int?, among ids: String? = nil) throws -> [Int64: String]
+  func answers(_ purpose: PurposeCode, iteration: Int?, among ids: String? = nil) throws
+    -> [Int64: String]
   {
     // The unary `+` makes SQLite use the instruction index instead of the iteration index.
     let chosen = ids.map { "j.instruction IN (\($0)) AND +" } ?? ""
@@ -98,7 +99,7 @@ extension Database {
 
   /// Every later iteration uses the teacher's answers and the judge's trial.
   private static let isNeeded =
-    "(j.iteration IS NULL OR j.iteration >= ? OR j.purpose = \(PurposeColumns.judgeCheck))"
+    "(j.iteration IS NULL OR j.iteration >= ? OR j.purpose = \(PurposeCode.judgeCheck.rawValue))"
 
   /// Jobs without a result: unfinished ones, and quarantined ones that are still needed.
   private func jobs(in phase: RunPhase) throws -> [RestoredJob] {
@@ -114,11 +115,16 @@ extension Database {
       """, [current(phase)]
     ) { fields in
       let id = try fields.ordinal(0)
+      let job = try Job(
+        id: JobID(id), purpose: fields.purpose(), address: fields.digest(9),
+        request: fields.decoded(10, JobRequest.init))
+      let givenTo = try (0..<fields.integer(12, in: .counts)).map { earlier in
+        guard let holder = holders[id]?[earlier + 1] else { throw fields.damaged(12) }
+        return holder
+      }
       return RestoredJob(
-        job: try job(fields),
-        givenTo: try givenTo(
-          try fields.integer(12, in: .counts), holders[id] ?? [:], fields),
-        failedOn: failures[id] ?? [], state: try state(fields), unconfirmed: unconfirmed[id] ?? [])
+        job: job, givenTo: givenTo, failedOn: failures[id] ?? [], state: try state(fields),
+        unconfirmed: unconfirmed[id] ?? [])
     }
   }
 
@@ -127,14 +133,14 @@ extension Database {
     try rows(
       """
       SELECT j.id, \(purposeColumns), r.text, r.stop,
-        CASE WHEN j.presentation IS NOT NULL OR j.purpose = \(PurposeColumns.candidate)
+        CASE WHEN j.presentation IS NOT NULL OR j.purpose = \(PurposeCode.candidate.rawValue)
           THEN r.probabilities END
       FROM job_states s JOIN jobs j ON j.id = s.job JOIN results r ON r.id = s.result
       WHERE s.state = 2 AND \(Self.isNeeded)
       ORDER BY s.job
       """, [current(phase)]
     ) { fields in
-      let (purpose, stored) = try (self.purpose(fields), fields.probabilities(11))
+      let (purpose, stored) = try (fields.purpose(), fields.probabilities(11))
       let result = try GenerationResult(
         text: fields.text(9), tokens: [], stop: fields.stop(10), promptTokens: 0,
         logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs)
@@ -143,26 +149,6 @@ extension Database {
         isTruncated: result.stop.isTruncated, scores: stored.scores,
         margin: purpose.role == .student ? result.margin : nil)
     }
-  }
-
-  /// Reads `purposeColumns`, which follow the first field.
-  func purpose(_ fields: Fields) throws -> JobKind {
-    let columns = PurposeColumns(
-      purpose: try fields.integer(1, in: .counts),
-      iteration: try fields.optionalInteger(2, in: .iterations),
-      instruction: try fields.optionalInteger(3, in: .ordinals).map { Int64($0) },
-      presentation: try fields.optionalInteger(4, in: .counts),
-      judgeAttempt: try fields.optionalInteger(5, in: .counts),
-      subject: try fields.optionalText(6), set: try fields.optionalInteger(7, in: .counts),
-      item: try fields.optionalInteger(8, in: .counts))
-    guard let purpose = columns.value else { throw fields.damaged(1) }
-    return purpose
-  }
-
-  private func job(_ fields: Fields) throws -> Job {
-    try Job(
-      id: JobID(fields.ordinal(0)), purpose: purpose(fields), address: fields.digest(9),
-      request: fields.decoded(10, JobRequest.init))
   }
 
   private func state(_ fields: Fields) throws -> RestoredJob.State {
@@ -189,15 +175,6 @@ extension Database {
       names[try fields.ordinal(0), default: [:]][attempt] = try fields.text(2)
     }
     return names
-  }
-
-  private func givenTo(
-    _ attempts: Int, _ holders: [Int: String], _ fields: Fields
-  ) throws -> [String] {
-    try (0..<attempts).map { earlier in
-      guard let holder = holders[earlier + 1] else { throw fields.damaged(12) }
-      return holder
-    }
   }
 
   /// For each job, the workers on which its attempts failed, in order.
@@ -242,21 +219,14 @@ extension Database {
       ORDER BY iteration, source
       """
     ) { fields in
-      let columns = ProposalColumns(
-        outcome: try fields.integer(2, in: .counts),
-        instruction: try fields.optionalInteger(3, in: .ordinals).map { Int64($0) },
-        rougeL: fields.isNull(4) ? nil : try fields.real(4),
-        form: try fields.optionalText(5))
-      guard let outcome = columns.value else { throw fields.damaged(2) }
-      return RestoredRun.Proposal(
-        from: InstructionID(try fields.ordinal(0)),
-        iteration: try fields.integer(1, in: .iterations),
-        outcome: outcome)
+      try RestoredRun.Proposal(
+        from: InstructionID(fields.ordinal(0)), iteration: fields.integer(1, in: .iterations),
+        outcome: fields.proposal(from: 2))
     }
   }
 
   func evaluations() throws -> [EvaluationScore] {
-    var scores = try rows(
+    try rows(
       """
       SELECT subject, eval_set, iteration, items, correct, credits FROM evaluations
       ORDER BY iteration, eval_set, subject
@@ -268,11 +238,7 @@ extension Database {
         items: try fields.integer(3, in: .counts), correct: try fields.integer(4, in: .counts),
         categories: [])
       score.credits = fields.isNull(5) ? nil : try fields.data(5)
-      return score
-    }
-    for index in scores.indices {
-      let score = scores[index]
-      scores[index].categories = try rows(
+      score.categories = try rows(
         """
         SELECT name, items, correct FROM evaluation_categories
         WHERE iteration = ? AND eval_set = ? AND subject = ? ORDER BY place
@@ -282,7 +248,7 @@ extension Database {
           name: try fields.text(0), items: try fields.integer(1, in: .counts),
           correct: try fields.integer(2, in: .counts))
       }
+      return score
     }
-    return scores
   }
 }

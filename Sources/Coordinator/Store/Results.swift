@@ -64,7 +64,7 @@ extension RunStore {
         JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
         WHERE j.iteration IS NULL AND j.purpose = ? AND i.tuning = ? AND s.state = 2
         ORDER BY i.id
-        """, [PurposeColumns.teacherAnswer, iteration]
+        """, [PurposeCode.teacherAnswer, iteration]
       ) { (try db.instruction($0), try $0.result(from: 10)) }
     }
   }
@@ -85,7 +85,7 @@ extension RunStore {
     try read { db in
       // Joined here: SQLite has no index for it and would scan all answers for each instruction.
       let teacher = try db.teacherAnswers()
-      let student = try db.answers(PurposeColumns.studentAnswer, iteration: iteration)
+      let student = try db.answers(.studentAnswer, iteration: iteration)
       return try db.rows(
         """
         SELECT a.instruction, i.text,
@@ -155,8 +155,8 @@ extension RunStore {
         SELECT j.id, \(purposeColumns), \(resultColumns)
         FROM jobs j JOIN job_states s ON s.job = j.id LEFT JOIN results r ON r.id = s.result
         WHERE j.instruction IS NULL AND j.purpose = ? AND s.state IN (2, 3)
-        """, [PurposeColumns.judgeCheck]
-      ) { (try db.purpose($0), $0.isNull(9) ? nil : try $0.result(from: 9)) }
+        """, [PurposeCode.judgeCheck]
+      ) { (try $0.purpose(), $0.isNull(9) ? nil : try $0.result(from: 9)) }
     }
   }
 

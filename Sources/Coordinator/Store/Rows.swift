@@ -38,9 +38,14 @@ struct Fields {
     isNull(index) ? nil : try integer(index, in: range)
   }
 
+  /// Reads a column of milliseconds as seconds.
+  func seconds(_ index: Int) throws(StoreError) -> Double {
+    Double(try integer(index, in: .milliseconds)) / 1000
+  }
+
   /// A column with milliseconds since 1970.
   func date(_ index: Int) throws(StoreError) -> Date {
-    Date(milliseconds: Int64(try integer(index, in: .milliseconds)))
+    Date(timeIntervalSince1970: try seconds(index))
   }
 
   /// The ID of an instruction, a job or an event.

@@ -87,25 +87,25 @@ extension Database {
           """), of: counted("SELECT count(*) \(judged) \(differing)")),
       difficult: try counted("SELECT count(*) \(judged) AND difficult"),
       easy: try counted("SELECT count(*) \(judged) AND NOT difficult"))
-    func outcomes(_ outcome: Int) throws -> Int {
+    func outcomes(_ outcome: ProposalCode) throws -> Int {
       try count(
         "SELECT count(*) FROM proposals WHERE iteration = ? AND outcome = ?", [index, outcome])
     }
-    func jobs(_ purpose: Int) throws -> Int {
+    func jobs(_ purpose: PurposeCode) throws -> Int {
       try count(
         """
         SELECT count(*) FROM jobs j JOIN job_states s ON s.job = j.id
         WHERE j.iteration = ? AND j.purpose = ? AND s.state <> 4
         """, [index, purpose])
     }
-    let candidates = try jobs(PurposeColumns.candidate)
+    let candidates = try jobs(.candidate)
     let augmentation = RunReport.Augmentation(
-      asked: try jobs(PurposeColumns.newInstruction),
-      accepted: try outcomes(ProposalColumns.admitted),
-      rejectedRougeL: try outcomes(ProposalColumns.tooSimilar),
-      rejectedEmpty: try outcomes(ProposalColumns.empty),
-      rejectedForm: try outcomes(ProposalColumns.form),
-      failed: try outcomes(ProposalColumns.failed))
+      asked: try jobs(.newInstruction),
+      accepted: try outcomes(.admitted),
+      rejectedRougeL: try outcomes(.tooSimilar),
+      rejectedEmpty: try outcomes(.empty),
+      rejectedForm: try outcomes(.form),
+      failed: try outcomes(.failed))
     let pool = try counted("SELECT count(*) FROM instructions WHERE tuning = ?")
     let cache = try counted("SELECT count(*) FROM instructions WHERE tuning <= ? + 1")
     let fineTuning = try RunReport.FineTuning(

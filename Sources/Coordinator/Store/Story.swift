@@ -55,7 +55,7 @@ extension RunStore {
 extension Database {
   fileprivate func story(of id: Int64) throws -> InstructionHistory? {
     guard let instruction = try instruction(id) else { return nil }
-    let answers = try answers(PurposeColumns.teacherAnswer, iteration: nil, among: "\(id)")
+    let answers = try answers(.teacherAnswer, iteration: nil, among: "\(id)")
     var story = InstructionHistory(
       id: id, question: instruction.text, task: instruction.type.name, images: instruction.images,
       ancestors: [], teacher: answers[id], iterations: [])
@@ -94,7 +94,7 @@ extension Database {
       FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
       WHERE j.instruction = ? AND s.state = 2 ORDER BY j.id
       """, [story.id]
-    ) { (try purpose($0), try $0.probabilities(0)) }
+    ) { (try $0.purpose(), try $0.probabilities(0)) }
     for (purpose, stored) in results {
       if case .teacherAnswer = purpose { story.teacherLogprobs = stored.logprobs }
       for (place, judged) in story.iterations.enumerated() {

@@ -128,10 +128,3 @@ extension Database {
     }.filter { plans[$0.training]?.isValidation(step: $0.step) != true }
   }
 }
-
-extension Fields {
-  /// Reads a column of milliseconds as seconds.
-  fileprivate func seconds(_ index: Int) throws -> Double {
-    Double(try integer(index, in: .milliseconds)) / 1000
-  }
-}
