@@ -1,10 +1,10 @@
 import CoordinatorRuntime
 import Foundation
-import Store
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
+@testable import Store
 
 private let top = URL(filePath: #filePath).deletingLastPathComponent()
   .deletingLastPathComponent().deletingLastPathComponent().path

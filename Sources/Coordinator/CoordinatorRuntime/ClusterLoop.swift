@@ -290,12 +290,12 @@ package actor ClusterLoop: WorkerHost {
       log.log(level: level(of: note), "\(words)")
       tell(words)
       if case .membersChanged(let training, _, _, _, _, _) = note {
-        try store.record([
-          HistoryEvent(kind: HistoryEvent.training, subject: training.name, words: words)
-        ])
+        let event = HistoryEvent(kind: HistoryEvent.training, subject: training.name, words: words)
+        try store.commit([], history: [event])
       } else if case .quarantined = note {
         let phase = machine.phase.name
-        try store.record([HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)])
+        let event = HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)
+        try store.commit([], history: [event])
       }
     case .request(.lookUp(let queries)): return decide(try store.lookUp(queries))
     case .request(.recall(let report, let worker)):

@@ -140,14 +140,12 @@ extension Database {
       require("instr(lower(i.text), lower(?)) > 0", choice.text)
     }
     let condition = terms.joined(separator: " AND ")
-    let total =
-      try rows(
-        """
-        SELECT count(*) FROM (SELECT 1 FROM \(source)
-          \(choice.isSearch ? "CROSS JOIN instructions i ON i.id = a.instruction" : "")
-          WHERE \(condition) LIMIT \(choice.countsAll ? -1 : ExampleChoice.countedMax))
-        """, values
-      ) { try $0.integer(0, in: .counts) }.first ?? 0
+    let total = try count(
+      """
+      SELECT count(*) FROM (SELECT 1 FROM \(source)
+        \(choice.isSearch ? "CROSS JOIN instructions i ON i.id = a.instruction" : "")
+        WHERE \(condition) LIMIT \(choice.countsAll ? -1 : ExampleChoice.countedMax))
+      """, values)
     let order =
       switch choice.order {
       case .number: "a.instruction"

@@ -23,18 +23,23 @@ extension Database {
     try rows("SELECT phase, iteration FROM run") { try $0.phase(from: 0) }.first ?? .preparing
   }
 
-  /// The cache pool in ID order, and the iteration whose tuning pool each instruction joined.
-  func instructions() throws -> ([Instruction], [Int]) {
-    var iterations: [Int] = []
-    let instructions = try rows(
-      """
-      SELECT \(Self.instructionColumns), i.tuning FROM \(Self.instructionTables) ORDER BY i.id
-      """
-    ) { fields -> Instruction in
-      iterations.append(try fields.integer(10, in: .iterations))
-      return try instruction(fields)
+  /// Restores only the cache pool, in ID order, and the iteration whose tuning pool each
+  /// instruction joined.
+  func restorePool() throws -> RestoredRun {
+    var run = RestoredRun()
+    _ = try rows(
+      "SELECT \(Self.instructionColumns), i.tuning FROM \(Self.instructionTables) ORDER BY i.id"
+    ) { fields in
+      run.tuningIteration.append(try fields.integer(10, in: .iterations))
+      run.instructions.append(try instruction(fields))
     }
-    return (instructions, iterations)
+    return run
+  }
+
+  /// The instructions in ID order that have this value in a column.
+  func instructions(with column: String, _ value: any SQLValue) throws -> [Instruction] {
+    let all = "SELECT \(Self.instructionColumns) FROM \(Self.instructionTables)"
+    return try rows("\(all) WHERE i.\(column) = ? ORDER BY i.id", [value], instruction)
   }
 
   static let instructionTables =

@@ -73,9 +73,7 @@ extension StoredProbabilities {
 
 extension Fields {
   func probabilities(_ index: Int) throws(StoreError) -> StoredProbabilities {
-    if isNull(index) { return StoredProbabilities() }
-    guard let stored = try? StoredProbabilities(data(index)) else { throw damaged(index) }
-    return stored
+    isNull(index) ? StoredProbabilities() : try decoded(index, StoredProbabilities.init(_:))
   }
 
   /// Reads `resultColumns`, starting at `first`.

@@ -71,13 +71,7 @@ extension RunStore {
 
   /// The instructions in the tuning pool of `iteration`.
   public func instructions(iteration: Int) throws(StoreError) -> [Instruction] {
-    try read { db in
-      try db.rows(
-        """
-        SELECT \(Database.instructionColumns) FROM \(Database.instructionTables)
-        WHERE i.tuning = ? ORDER BY i.id
-        """, [iteration], db.instruction)
-    }
+    try read { try $0.instructions(with: "tuning", iteration) }
   }
 
   /// The answers judged in an iteration, with the scores in both orders.
@@ -107,7 +101,7 @@ extension RunStore {
 
   /// The run's first instructions; nil when any is missing.
   public func instructions(first count: Int) throws(StoreError) -> [Instruction]? {
-    let all = try read { try $0.instructions().0 }
+    let all = try read { try $0.restorePool().instructions }
     let first = all.filter { (1..<Int64(count) + 1).contains($0.id.number) }
     return first.count < count ? nil : first
   }

@@ -105,8 +105,6 @@ package struct RunReport: Codable, Equatable, Sendable {
   package struct Pools: Codable, Equatable, Sendable {
     package var tuning: Int
     package var cache: Int
-
-    package init(tuning: Int, cache: Int) { (self.tuning, self.cache) = (tuning, cache) }
   }
 
   /// Accuracy, from 0 to 1.

@@ -1,6 +1,7 @@
 public import Domain
 public import Foundation
 public import BlobStore
+import Executors
 import Locks
 
 /// The durable state of a run: everything in its folder that must survive a power failure.
@@ -133,23 +134,14 @@ public final class RunStore: Sendable {
   ///
   /// Two threads read in separate snapshots, so nothing may be committed meanwhile.
   public func restore() throws(StoreError) -> RestoredRun {
-    try naming(path) {
-      let instructions = Mutex(Result<([Instruction], [Int]), any Error>.success(([], [])))
-      let run = Mutex(Result<RestoredRun, any Error>.success(RestoredRun()))
-      DispatchQueue.concurrentPerform(iterations: 2) { part in
-        if part == 0 {
-          let found = Result { try read { db in try db.instructions() } }
-          instructions.withLock { $0 = found }
-        } else {
-          let found = Result { try read { db in try db.restoreButPool() } }
-          run.withLock { $0 = found }
-        }
-      }
-      var restored = try run.withLock { try $0.get() }
-      (restored.instructions, restored.tuningIteration) = try instructions.withLock {
-        try $0.get()
-      }
-      return restored
+    let parts = concurrentMap([false, true], chunk: 1) { isPool in
+      Result { try read { try isPool ? $0.restorePool() : $0.restoreButPool() } }
+    }
+    return try naming(path) {
+      var run = try parts[0].get()
+      let pool = try parts[1].get()
+      (run.instructions, run.tuningIteration) = (pool.instructions, pool.tuningIteration)
+      return run
     }
   }
 
@@ -230,11 +222,6 @@ public final class RunStore: Sendable {
   }
 
   // The run's history, for reports and people.
-
-  /// Stores events in a separate transaction. Passing them to `commit` is cheaper.
-  public func record(_ events: [HistoryEvent]) throws(StoreError) {
-    try commit([], history: events)
-  }
 
   /// The first 100,000 events, oldest first.
   public func events() throws(StoreError) -> [HistoryEvent] {

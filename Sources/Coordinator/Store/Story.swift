@@ -54,7 +54,7 @@ extension RunStore {
 
 extension Database {
   fileprivate func story(of id: Int64) throws -> InstructionHistory? {
-    guard let instruction = try instruction(id) else { return nil }
+    guard let instruction = try instructions(with: "id", id).first else { return nil }
     let answers = try answers(.teacherAnswer, iteration: nil, among: "\(id)")
     var story = InstructionHistory(
       id: id, question: instruction.text, task: instruction.type.name, images: instruction.images,
@@ -67,7 +67,7 @@ extension Database {
     }
     var next = instruction
     while case .augmented(let parent, _) = next.lineage,
-      let ancestor = try self.instruction(parent.number)
+      let ancestor = try instructions(with: "id", parent.number).first
     {
       story.ancestors.append(
         InstructionHistory.Ancestor(id: parent.number, question: ancestor.text))
@@ -109,13 +109,5 @@ extension Database {
         }
       }
     }
-  }
-
-  private func instruction(_ id: Int64) throws -> Instruction? {
-    try rows(
-      """
-      SELECT \(Self.instructionColumns) FROM \(Self.instructionTables) WHERE i.id = ?
-      """, [id], instruction
-    ).first
   }
 }

@@ -49,11 +49,23 @@ extension RunStore {
     }
   }
 
-  /// - Parameter points: the maximum number of throughput intervals, and of loss values.
-  public func history(points: Int = 200) throws(StoreError) -> RunTimeline {
-    try read { try $0.history(points: points) }
+  public func history() throws(StoreError) -> RunTimeline {
+    try read { db in
+      let phases = try db.phases()
+      let ends = phases.dropFirst().map { Optional($0.at) } + [nil]
+      let (interval, throughput) = try db.throughput()
+      return RunTimeline(
+        phases: zip(phases, ends).map { phase, end in
+          RunTimeline.Phase(name: phase.name, at: phase.at, seconds: end.map { $0 - phase.at })
+        },
+        events: try db.happenings(), throughput: throughput, intervalSeconds: interval,
+        loss: try db.losses())
+    }
   }
 }
+
+/// The maximum number of throughput intervals, and of loss values.
+private let pointsMax = 200
 
 extension Database {
   fileprivate func phases() throws -> [(name: String, at: Double)] {
@@ -62,27 +74,15 @@ extension Database {
     ) { (try $0.text(0), try $0.seconds(1)) }
   }
 
-  fileprivate func history(points: Int) throws -> RunTimeline {
-    let phases = try phases()
-    let ends = phases.dropFirst().map { Optional($0.at) } + [nil]
-    let (interval, throughput) = try throughput(intervals: points)
-    return RunTimeline(
-      phases: zip(phases, ends).map { phase, end in
-        RunTimeline.Phase(name: phase.name, at: phase.at, seconds: end.map { $0 - phase.at })
-      },
-      events: try happenings(500), throughput: throughput, intervalSeconds: interval,
-      loss: try losses(points: points))
-  }
-
-  private func happenings(_ count: Int) throws -> [RunTimeline.Happening] {
+  fileprivate func happenings() throws -> [RunTimeline.Happening] {
     try rows(
       """
       SELECT w.joined, 'worker', w.name, 'joined' FROM workers w WHERE w.joined IS NOT NULL
       UNION ALL SELECT w.left, 'worker', w.name, 'left: ' || coalesce(w.reason, '')
         FROM workers w WHERE w.left IS NOT NULL
       UNION ALL SELECT at, kind, subject, words FROM events WHERE kind = ?
-      ORDER BY 1 DESC LIMIT ?
-      """, [HistoryEvent.training, count]
+      ORDER BY 1 DESC LIMIT 500
+      """, [HistoryEvent.training]
     ) { fields in
       RunTimeline.Happening(
         at: try fields.seconds(0), kind: try fields.text(1), subject: try fields.text(2),
@@ -90,18 +90,13 @@ extension Database {
     }.reversed()
   }
 
-  private func throughput(intervals: Int) throws -> (Double, [RunTimeline.Interval]) {
-    let span =
-      try rows("SELECT min(at), max(at) FROM throughput") { fields in
-        fields.isNull(0)
-          ? nil
-          : (
-            try fields.integer(0, in: .milliseconds), try fields.integer(1, in: .milliseconds)
-          )
-      }.first ?? nil
-    guard let (first, last) = span else { return (0, []) }
+  fileprivate func throughput() throws -> (Double, [RunTimeline.Interval]) {
+    let span = try rows("SELECT min(at), max(at) FROM throughput") {
+      try ($0.optionalInteger(0, in: .milliseconds), $0.optionalInteger(1, in: .milliseconds))
+    }
+    guard case (let first?, let last?) = span[0] else { return (0, []) }
     // A multiple of the ten-second sampling interval.
-    let length = (last - first) / intervals / 10_000 * 10_000 + 10_000
+    let length = (last - first) / pointsMax / 10_000 * 10_000 + 10_000
     let counts = try rows(
       "SELECT (at - ?) / ?, sum(results) FROM throughput GROUP BY 1 ORDER BY 1", [first, length]
     ) { fields in
@@ -112,7 +107,7 @@ extension Database {
     return (Double(length) / 1000, counts)
   }
 
-  private func losses(points: Int) throws -> [RunTimeline.Step] {
+  fileprivate func losses() throws -> [RunTimeline.Step] {
     let count = try count("SELECT count(*) FROM steps")
     let plans = try Dictionary(
       uniqueKeysWithValues: trainings().map { ($0.plan.training.iteration, $0.plan) })
@@ -120,7 +115,7 @@ extension Database {
       """
       SELECT training, step, loss FROM steps WHERE loss IS NOT NULL AND step % ? = 0
       ORDER BY training, step
-      """, [count / points + 1]
+      """, [count / pointsMax + 1]
     ) { fields in
       RunTimeline.Step(
         training: try fields.integer(0, in: .iterations),

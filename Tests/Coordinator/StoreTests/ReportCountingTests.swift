@@ -187,7 +187,7 @@ struct ReportCountingTests {
       let events = (0..<5).map {
         HistoryEvent(at: time, kind: "phase", subject: "run", words: "event \($0)")
       }
-      try store.record(Array(events[..<3]))
+      try store.commit([], history: Array(events[..<3]))
       try store.commit([], history: Array(events[3...]))
       #expect(try store.events() == events)
     }
