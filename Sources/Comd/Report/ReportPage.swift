@@ -221,8 +221,10 @@ private let styleSheet = """
 /// Writes a run's report as a single HTML file, with examples if the run's store is there.
 package func writeReportPage(_ report: RunReport, runFolder: String, toFile path: String) throws {
   let run = RunExamples(runFolder: runFolder)
-  let page = reportPage(
-    report, examples: (try? exampleSections(run)) ?? "", manifest: RunManifest(runFolder: runFolder)
-  ) { try? run.image($0.hex, edge: 320) }
+  let manifest = RunReport.decoder().decode(
+    RunManifest.self, fromFile: RunFolder(path: runFolder).manifest)
+  let page = reportPage(report, examples: (try? exampleSections(run)) ?? "", manifest: manifest) {
+    try? run.image($0.hex, edge: 320)
+  }
   try write(Data(page.utf8), toFile: path)
 }

@@ -30,22 +30,15 @@ public enum OfflineState: Hashable, Sendable {
   case missing
 
   init(_ folder: RunFolder) {
-    let files = FileManager.default
-    if let presence = Presence(folder) {
+    struct Outcome: Decodable { var finished: Bool }
+    if let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence) {
       self = presence.failure.map { .failed($0) } ?? .crashed
-    } else if OfflineState.isFinished(folder) {
+    } else if JSONDecoder().decode(Outcome.self, fromFile: folder.report)?.finished == true {
       self = .finished
     } else {
-      self = files.fileExists(atPath: folder.path + "/run.sqlite") ? .stopped : .missing
+      let hasRun = FileManager.default.fileExists(atPath: folder.path + "/run.sqlite")
+      self = hasRun ? .stopped : .missing
     }
-  }
-
-  private struct Outcome: Decodable { var finished: Bool }
-
-  private static func isFinished(_ folder: RunFolder) -> Bool {
-    FileManager.default.contents(atPath: folder.report).flatMap {
-      try? JSONDecoder().decode(Outcome.self, from: $0)
-    }?.finished == true
   }
 }
 
@@ -82,7 +75,8 @@ public final class AdminClient: Sendable {
   /// - Parameter runFolder: a run's folder on this machine, whose coordinator is running.
   public init(runFolder: String) throws {
     let folder = RunFolder(path: runFolder)
-    guard let presence = Presence(folder), presence.failure == nil, kill(presence.pid, 0) == 0
+    guard let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence),
+      presence.failure == nil, kill(presence.pid, 0) == 0
     else { throw AdminError.notRunning(folder: runFolder, OfflineState(folder)) }
     let ring = try KeyRing(reading: presence.keys)
     access = try AccessFile(reading: ring.adminAccessPath)

@@ -75,12 +75,14 @@ public struct CoordinatorService: Sendable {
     var presence = Presence(
       pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
       keys: URL(filePath: keysFolder).standardizedFileURL.path)
-    try presence.write(to: folder)
+    try JSONEncoder().write(presence, toFile: folder.presence)
     if try store.phase() != .finished {
       onListening(local(control.endpoint), local(bulk.endpoint))
     }
     defer {
-      if presence.failure == nil || (try? presence.write(to: folder)) == nil {
+      if presence.failure == nil
+        || (try? JSONEncoder().write(presence, toFile: folder.presence)) == nil
+      {
         try? FileManager.default.removeItem(atPath: folder.presence)
       }
     }

@@ -85,11 +85,10 @@ struct FirstInstructions: Sendable {
         id: "\(name)#\(reply.turn)", image: name, type: reply.type.name,
         conversations: [["from": "human", "value": text]])
     }
-    let file = URL(filePath: path)
     do {
       try FileManager.default.createDirectory(
-        at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
-      try ReportWriter.json(records).write(to: file, options: .atomic)
+        at: URL(filePath: path).deletingLastPathComponent(), withIntermediateDirectories: true)
+      try RunReport.encoder().write(records, toFile: path)
     } catch {
       throw PreparationError.instructionsNotSaved(file: path, reason: error.localizedDescription)
     }

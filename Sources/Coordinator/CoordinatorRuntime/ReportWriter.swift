@@ -22,16 +22,6 @@ package struct RunManifest: Codable, Sendable {
   package var kernelSet: String?
 }
 
-extension RunManifest {
-  /// Nil if the manifest is missing or unreadable.
-  package init?(runFolder: String) {
-    guard let bytes = FileManager.default.contents(atPath: RunFolder(path: runFolder).manifest),
-      let manifest = try? RunReport.decoder().decode(RunManifest.self, from: bytes)
-    else { return nil }
-    self = manifest
-  }
-}
-
 /// Writes `report.json` and `manifest.json` into a run's folder, replacing each atomically.
 struct ReportWriter {
   let folder: RunFolder
@@ -48,7 +38,7 @@ struct ReportWriter {
     let manifest = RunManifest(
       run: settings.run, version: comdVersion, settings: settings.redacted,
       teacher: input.teacher.hex, student: input.student.hex, kernelSet: kernelSet)
-    try write(manifest, to: folder.manifest)
+    try RunReport.encoder().write(manifest, toFile: folder.manifest)
     var report = try store.report(
       run: settings.run, sets: input.evaluationSets.map(\.name),
       student: store.savedStudent(validation: input.validation).map { (folder.student, $0) })
@@ -86,7 +76,7 @@ struct ReportWriter {
       return named
     }.sorted { $0.role < $1.role }
     try io.complete(&report, of: input, from: store)
-    try write(report, to: folder.report)
+    try RunReport.encoder().write(report, toFile: folder.report)
     return report
   }
 
@@ -109,14 +99,6 @@ struct ReportWriter {
       phases[place].add(file: event.subject, topic: "given up by the workers", reason: event.words)
     }
     return phases
-  }
-
-  private func write(_ value: some Encodable, to path: String) throws {
-    try Self.json(value).write(to: URL(filePath: path), options: .atomic)
-  }
-
-  static func json(_ value: some Encodable) throws -> Data {
-    try RunReport.encoder().encode(value)
   }
 }
 

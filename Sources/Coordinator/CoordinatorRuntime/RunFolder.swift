@@ -1,4 +1,4 @@
-import Foundation
+package import Foundation
 
 /// The paths in a run's folder; docs/data.md explains them to users.
 package struct RunFolder: Sendable {
@@ -7,7 +7,7 @@ package struct RunFolder: Sendable {
   package init(path: String) { self.path = path }
 
   package var report: String { path + "/report.json" }
-  var manifest: String { path + "/manifest.json" }
+  package var manifest: String { path + "/manifest.json" }
   var fileDigests: String { path + "/inventory.tsv" }
   var chunks: String { path + "/pieces" }
   /// Lists of skipped records, one file for each phase.
@@ -30,16 +30,16 @@ struct Presence: Codable, Sendable {
   var failure: String?
 }
 
-extension Presence {
+extension JSONDecoder {
   /// Nil if the file is missing or unreadable.
-  init?(_ folder: RunFolder) {
-    guard let bytes = FileManager.default.contents(atPath: folder.presence),
-      let presence = try? JSONDecoder().decode(Presence.self, from: bytes)
-    else { return nil }
-    self = presence
+  package func decode<Value: Decodable>(_ type: Value.Type, fromFile path: String) -> Value? {
+    FileManager.default.contents(atPath: path).flatMap { try? decode(type, from: $0) }
   }
+}
 
-  func write(to folder: RunFolder) throws {
-    try JSONEncoder().encode(self).write(to: URL(filePath: folder.presence), options: .atomic)
+extension JSONEncoder {
+  /// Replaces the file atomically.
+  func write(_ value: some Encodable, toFile path: String) throws {
+    try encode(value).write(to: URL(filePath: path), options: .atomic)
   }
 }

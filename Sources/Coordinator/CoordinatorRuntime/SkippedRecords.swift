@@ -49,7 +49,7 @@ extension SkippedRecords {
     }
     try FileManager.default.createDirectory(
       atPath: folder.skipped, withIntermediateDirectories: true)
-    try ReportWriter.json(self).write(to: URL(filePath: path), options: .atomic)
+    try RunReport.encoder().write(self, toFile: path)
     for record in records.prefix(Self.loggedMax) { log.warning("skipped: \(record)") }
     let byReason = reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
       .map { "\($0.value) × \($0.key)" }.joined(separator: "; ")
@@ -64,11 +64,8 @@ extension SkippedRecords {
   /// The lists of a run, in the order of their names.
   static func all(in folder: RunFolder) -> [SkippedRecords] {
     let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.skipped)) ?? []
-    return names.sorted().compactMap { name in
-      guard let data = FileManager.default.contents(atPath: folder.skipped + "/" + name) else {
-        return nil
-      }
-      return try? JSONDecoder().decode(Self.self, from: data)
+    return names.sorted().compactMap {
+      JSONDecoder().decode(Self.self, fromFile: folder.skipped + "/" + $0)
     }
   }
 }

@@ -1,3 +1,4 @@
+import CoordinatorRuntime
 import Foundation
 
 /// The key that authorizes dashboard commands, and the dashboard's URL. Both are stored in a file
@@ -14,9 +15,7 @@ public struct OperatorKey: Codable, Sendable {
 
   /// Loads the key, or generates one.
   public init(runFolder: String) throws {
-    let known = FileManager.default.contents(atPath: Self.path(runFolder))
-      .flatMap { try? JSONDecoder().decode(OperatorKey.self, from: $0) }
-    if let known {
+    if let known = JSONDecoder().decode(Self.self, fromFile: Self.path(runFolder)) {
       self = known
     } else {
       key = (0..<8).map { _ in String(format: "%08x", UInt32.random(in: 0...UInt32.max)) }.joined()

@@ -22,8 +22,8 @@ extension RunSource {
           return try await AdminClient(runFolder: runFolder).status()
         } catch let error as AdminError {
           guard case .notRunning(_, let state) = error,
-            let data = FileManager.default.contents(atPath: runFolder + "/report.json"),
-            let report = try? RunReport.decoder().decode(RunReport.self, from: data)
+            let report = RunReport.decoder().decode(
+              RunReport.self, fromFile: RunFolder(path: runFolder).report)
           else { throw error }
           return StatusReport(report, isFinished: state == .finished, why: "\(error)")
         }
