@@ -41,9 +41,7 @@ extension Preparation {
     var partial = SkippedRecords(phase: "instructions-in-part")
     let total = try reader.forEach(
       of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
-    ) { record in
-      RecordPlace(number: record.number, line: record.line, images: record.images)
-    } _: { record, images, skipped in
+    ) { record, images, skipped in
       let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
       var problems: [DataProblem.Kind] = []
       for (turn, question) in record.questions.enumerated() {
@@ -70,7 +68,6 @@ extension Preparation {
         partial.add(problem(.greeting))
       }
     }
-    try fileDigests.save()
     try partial.finish(of: total, atMost: 1, in: folder, log)
     try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
     if let limit = settings.data.instructionsLimit, limit < drafts.count {

@@ -17,25 +17,19 @@ struct CaptionReader {
   /// - Returns: the selected pairs in file order, and the number of captions in the file.
   func pairs(
     skipping skipped: inout SkippedRecords
-  ) throws -> (pairs: [(CaptionPair, RecordPlace)], read: Int) {
+  ) throws -> (pairs: [(CaptionPair, CaptionRecord)], read: Int) {
     guard let file = settings.data.captions else { return ([], 0) }
     let taken = try choose(from: file)
-    var pairs: [(CaptionPair, RecordPlace)] = []
+    var pairs: [(CaptionPair, CaptionRecord)] = []
     var number = -1
     let chosen = CaptionFile(file, encoding: settings.reading.encoding).lazy.filter { result in
       guard case .success = result else { return true }
       number += 1
       return taken.contains(number)
     }
-    let place = { (record: CaptionRecord) in
-      RecordPlace(number: record.number, line: record.line, images: [record.image])
+    _ = try reader.forEach(of: file, chosen, skipping: &skipped) { record, images, _ in
+      pairs.append((CaptionPair(image: images[0], caption: record.caption), record))
     }
-    _ = try reader.forEach(of: file, chosen, skipping: &skipped, place: place) {
-      record, images, _ in
-      guard let image = images.first else { preconditionFailure("a caption has an image") }
-      pairs.append((CaptionPair(image: image, caption: record.caption), place(record)))
-    }
-    try reader.fileDigests.save()
     return (pairs, number + 1)
   }
 

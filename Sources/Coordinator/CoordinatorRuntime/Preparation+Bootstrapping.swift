@@ -65,22 +65,12 @@ extension Preparation {
     var first = FirstInstructions(
       settings: settings, plan: BootstrapPlan(images: [], perImage: perImage), files: listing.files,
       skipped: SkippedRecords(phase: Self.imageFolderTitle))
-    progress.begin("reading images", unit: "images", total: names.count)
-    defer { progress.end() }
-    for start in stride(from: 0, to: names.count, by: 1024) {
-      let some = Array(names[start..<min(start + 1024, names.count)])
-      let found = fileDigests.digests(ofImages: some, in: reader.folder)
-      for name in some {
-        switch found[FileName(name)] {
-        case .success(let image)?: first.add(image, named: name)
-        case .failure(let kind)?: first.skipped.add(DataProblem(file: settings.data.images, kind))
-        case nil: preconditionFailure("every image of the batch was checked")
-        }
+    try reader.forEachImage(of: names, "reading images") { name, found in
+      switch found {
+      case .success(let image): first.add(image, named: name)
+      case .failure(let kind): first.skipped.add(DataProblem(file: settings.data.images, kind))
       }
-      progress.add(some.count)
-      try fileDigests.saveNowAndThen()
     }
-    try fileDigests.save()
     first.skipped.add(listing, in: settings.data.images)
     // A folder is not a curated dataset: any number of its files may be skipped.
     try first.skipped.finish(of: listing.files, atMost: 1, in: folder, log)

@@ -33,17 +33,10 @@ extension Preparation {
     }
     var seen = Set(evaluationSets.flatMap(\.items).flatMap(\.images))
     var images: [Digest] = []
-    progress.begin("reading images for new instructions", unit: "images", total: names.count)
-    defer { progress.end() }
-    for start in stride(from: 0, to: names.count, by: 1024) {
-      let some = Array(names[start..<min(start + 1024, names.count)])
-      let found = fileDigests.digests(ofImages: some, in: reader.folder)
+    try reader.forEachImage(of: Array(names), "reading images for new instructions") { _, found in
       // Pretraining reports its unreadable images; here, the next image takes the place of one.
-      images += some.compactMap { try? found[FileName($0)]?.get() }
-        .filter { seen.insert($0).inserted }
-      progress.add(some.count)
+      if let image = try? found.get(), seen.insert(image).inserted { images.append(image) }
     }
-    try fileDigests.save()
     try store.setLargeValue(Fact.freshImages, images)
     return images
   }

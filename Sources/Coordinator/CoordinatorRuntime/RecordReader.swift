@@ -2,15 +2,17 @@ package import Store
 package import Datasets
 package import Domain
 
-/// A record's position in its file, and the images it names.
-package struct RecordPlace: Sendable {
-  var number: Int
-  var line: Int
-  var images: [String]
+/// A record that knows its position in its file, and the images it names.
+package protocol FileRecord {
+  var number: Int { get }
+  var line: Int { get }
+  var images: [String] { get }
+}
 
-  package init(number: Int, line: Int, images: [String]) {
-    (self.number, self.line, self.images) = (number, line, images)
-  }
+extension InstructionRecord: FileRecord {}
+extension ConversationRecord: FileRecord {}
+extension CaptionRecord: FileRecord {
+  package var images: [String] { [image] }
 }
 
 /// Reads a file's records in batches and decodes their images on all cores. Records that cannot
@@ -22,34 +24,27 @@ package struct RecordReader: Sendable {
   let folder: ImageFolder
   let progress: PreparationProgress
 
-  /// - Parameters:
-  ///   - place: returns the position and images of a record.
-  ///   - body: called with each usable record and its images, in the order of the file; it may
-  ///     skip more records.
+  /// - Parameter body: called with each usable record and its images, in the order of the file; it
+  ///   may skip more records.
   /// - Returns: how many records the file has.
   /// - Throws: `PreparationError.data` when the file as a whole cannot be used.
-  package func forEach<Record>(
+  package func forEach<Record: FileRecord>(
     of file: String, _ records: some Sequence<Result<Record, DataProblem>>,
-    skipping skipped: inout SkippedRecords, place: (Record) -> RecordPlace,
+    skipping skipped: inout SkippedRecords,
     _ body: (Record, [Digest], inout SkippedRecords) throws -> Void
   ) throws -> Int {
     var total = 0
     var batch: [Result<Record, DataProblem>] = []
     func flush(_ skipped: inout SkippedRecords) throws {
-      let names = batch.flatMap { (try? $0.get()).map { place($0).images } ?? [] }
+      let names = batch.flatMap { (try? $0.get())?.images ?? [] }
       let images = fileDigests.digests(ofImages: names, in: folder)
       for result in batch {
         do {
           let record = try result.get()
-          let place = place(record)
-          var shown: [Digest] = []
-          for name in place.images {
-            switch images[FileName(name)] {
-            case .success(let digest)?: shown.append(digest)
-            case .failure(let kind)?:
-              throw DataProblem(file: file, record: place.number, line: place.line, kind)
-            case nil: preconditionFailure("every image of the batch was checked")
-            }
+          let shown = try record.images.compactMap { name in
+            try images[FileName(name)]?.mapError {
+              DataProblem(file: file, record: record.number, line: record.line, $0)
+            }.get()
           }
           try body(record, shown, &skipped)
         } catch let problem as DataProblem {
@@ -71,6 +66,27 @@ package struct RecordReader: Sendable {
     }
     try flush(&skipped)
     progress.end()
+    try fileDigests.save()
     return total
+  }
+
+  /// Calls `body` with each name and its image's digest or problem, in order.
+  ///
+  /// - Parameter what: the step, for the progress line.
+  func forEachImage(
+    of names: [String], _ what: String, _ body: (String, Result<Digest, DataProblem.Kind>) -> Void
+  ) throws {
+    progress.begin(what, unit: "images", total: names.count)
+    defer { progress.end() }
+    for start in stride(from: 0, to: names.count, by: Self.batch) {
+      let batch = Array(names[start...].prefix(Self.batch))
+      let found = fileDigests.digests(ofImages: batch, in: folder)
+      for name in batch {
+        if let image = found[FileName(name)] { body(name, image) }
+      }
+      progress.add(batch.count)
+      try fileDigests.saveNowAndThen()
+    }
+    try fileDigests.save()
   }
 }

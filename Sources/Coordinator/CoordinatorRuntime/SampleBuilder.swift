@@ -49,13 +49,13 @@ struct SampleBuilder: Sendable {
     /// Nil if the turns are a conversation from the user's file, and not a `TurnGroup`.
     var placement: ImagePlacement?
     var file: String
-    var place: RecordPlace?
+    var place: (record: Int, line: Int)?
     var classProbabilities: [Float] = []
 
     var images: [Digest] { turns.flatMap(\.images) }
 
     func problem(_ kind: DataProblem.Kind) -> DataProblem {
-      DataProblem(file: file, record: place?.number, line: place?.line, kind)
+      DataProblem(file: file, record: place?.record, line: place?.line, kind)
     }
   }
 
@@ -176,20 +176,16 @@ struct SampleBuilder: Sendable {
 
   /// Adds the user's conversations, unchanged.
   private func addConversations(of file: String, to material: inout Material) throws {
-    let place = { (record: ConversationRecord) in
-      RecordPlace(number: record.number, line: record.line, images: record.images)
-    }
     var candidates: [Candidate] = []
     material.total = try reader.forEach(
       of: file, ConversationFile(file, encoding: settings.reading.encoding),
-      skipping: &material.skipped, place: place
+      skipping: &material.skipped
     ) { record, images, _ in
       var digests = images[...]
       let turns = record.turns.map { $0.mapImages { _ in digests.removeFirst() } }
-      candidates.append(Candidate(turns: turns, file: file, place: place(record)))
+      candidates.append(Candidate(turns: turns, file: file, place: (record.number, record.line)))
     }
     material.candidates = candidates
-    try reader.fileDigests.save()
   }
 
   /// Adds each selected caption as the answer to a request for a description.
@@ -202,7 +198,7 @@ struct SampleBuilder: Sendable {
       let seed = seeds.captionInstruction(pair: number)
       return Candidate(
         turns: [run.prompts.turn(captioned: pair.0, seed: seed)],
-        file: settings.data.captions ?? "", place: pair.1)
+        file: settings.data.captions ?? "", place: (pair.1.number, pair.1.line))
     }
   }
 
