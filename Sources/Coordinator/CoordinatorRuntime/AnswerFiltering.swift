@@ -48,9 +48,10 @@ struct AnswerFiltering {
         passed.append(item)
       }
     }
-    guard let command = FilterCommand(settings), !passed.isEmpty else { return passed }
+    guard let command = settings.filters.command, !passed.isEmpty else { return passed }
     log.notice("filters.command: checking \(passed.count) answers")
-    let verdicts = try command.verdicts(on: passed, log: log) { files.path(of: $0) ?? $0.hex }
+    let verdicts = try FilterCommand(command: command, settings: settings)
+      .verdicts(on: passed, log: log) { files.path(of: $0) ?? $0.hex }
     return zip(passed, verdicts).compactMap { item, verdict in
       if !verdict.keep { skip(item, by: "command", verdict.reason) }
       return verdict.keep ? item : nil

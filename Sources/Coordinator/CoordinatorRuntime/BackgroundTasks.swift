@@ -19,7 +19,6 @@ actor BackgroundTasks {
   }
 
   private let preparation: Preparation
-  private let configText: String
   private let services: ModelServices
   private let loop: ClusterLoop
   private var report: ReportWriter?
@@ -33,9 +32,8 @@ actor BackgroundTasks {
   /// If not, its endpoint is not tested, and need not be up.
   private var asksTeacher: Bool { preparation.settings.task?.maxTeacherRequests != 0 }
 
-  init(preparation: Preparation, configText: String, services: ModelServices, loop: ClusterLoop) {
-    (self.preparation, self.configText) = (preparation, configText)
-    (self.services, self.loop) = (services, loop)
+  init(preparation: Preparation, services: ModelServices, loop: ClusterLoop) {
+    (self.preparation, self.services, self.loop) = (preparation, services, loop)
   }
 
   /// Reads the inputs and passes them to the state machine.
@@ -46,8 +44,7 @@ actor BackgroundTasks {
       try await services.check(showing: image)
     }
     let report = ReportWriter(
-      folder: folder, settings: cluster, io: preparation.io, configText: configText,
-      input: prepared.input, store: store)
+      folder: folder, settings: cluster, io: preparation.io, input: prepared.input, store: store)
     self.report = report
     let inputs = RequestHandler(
       samples: SampleBuilder(preparation, student: prepared.student), store: store,

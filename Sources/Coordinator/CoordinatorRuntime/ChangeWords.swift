@@ -54,11 +54,6 @@ extension Change {
   }
 }
 
-extension StepPlan {
-  /// The step and its attempt, for the log.
-  var words: String { "\(training) step \(step), attempt \(attempt)" }
-}
-
 extension Effect {
   /// The history event for this effect, stored in the same transaction.
   var history: HistoryEvent? {

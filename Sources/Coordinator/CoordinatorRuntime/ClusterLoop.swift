@@ -276,7 +276,10 @@ package actor ClusterLoop: WorkerHost {
       if let deliver = inProcess[worker] {
         deliver(message)
       } else {
-        if case .openStep(let plan) = message { log.trace("\(plan.words) opened for \(worker)") }
+        if case .openStep(let plan) = message {
+          let step = "\(plan.training) step \(plan.step), attempt \(plan.attempt)"
+          log.trace("\(step) opened for \(worker)")
+        }
         connections.send(message, to: worker)
       }
     case .note(.invalidMessage(let worker, let invalidMessage)):
@@ -297,7 +300,12 @@ package actor ClusterLoop: WorkerHost {
         let event = HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)
         try store.commit([], history: [event])
       }
-    case .request(.lookUp(let queries)): return decide(try store.lookUp(queries))
+    case .request(.lookUp(let queries)):
+      let known = try store.ledger.results(for: queries.map(\.address))
+      let found = queries.compactMap { query in
+        known[query.address].map { KnownResult(job: query.job, result: $0) }
+      }
+      return decide(.lookedUp(asked: queries.map(\.job), found: found))
     case .request(.recall(let report, let worker)):
       guard let accepted = try store.acceptedResult(of: report.job) else { break }
       return decide(.recalled(report, from: worker, accepted))

@@ -21,7 +21,7 @@ public enum RunEnd: Hashable, Sendable {
 public struct CoordinatorService: Sendable {
   private let settings: ClusterSettings
   private let io: any RecipeIO
-  /// The text of `cluster.yaml`, for the run's manifest.
+  /// The text of `cluster.yaml`, whose digest is in the report.
   private let configText: String
   private let folder: RunFolder
   /// The folder written by `KeyRing.make`.
@@ -133,7 +133,7 @@ public struct CoordinatorService: Sendable {
     let background = BackgroundTasks(
       preparation: try Preparation(
         settings, io: io, store: store, fileDigests: fileDigests, progress: progress,
-        log: log), configText: configText, services: services, loop: loop)
+        log: log), services: services, loop: loop)
 
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [

@@ -37,15 +37,8 @@ struct FilterCommand {
 
   private static let lineBytesMax = 1 << 20
 
-  private let command: String
-  private let folder: String
-  private let keys: Set<String>
-
-  /// Nil if the settings have no command.
-  init?(_ settings: ClusterSettings) {
-    guard let command = settings.filters.command else { return nil }
-    (self.command, folder, keys) = (command, settings.filters.commandFolder, settings.keyVariables)
-  }
+  let command: String
+  let settings: ClusterSettings
 
   /// Runs the command once. It may print its verdicts in any order, and its errors appear in the
   /// coordinator's output.
@@ -62,10 +55,10 @@ struct FilterCommand {
     defer { try? FileManager.default.removeItem(atPath: input) }
     try write(answers, to: input, path: path)
     let (output, lifeline) = (Pipe(), Pipe())
-    let environment = childEnvironment(running: [command], keys: keys).merging([
+    let environment = childEnvironment(running: [command], keys: settings.keyVariables).merging([
       "COMD_COMMAND":
         #"exec <"$COMD_FILE"; rm -f "$COMD_FILE"; cd "$COMD_FOLDER" && exec sh -c "$COMD_FILTER""#,
-      "COMD_FILE": input, "COMD_FOLDER": folder, "COMD_FILTER": command,
+      "COMD_FILE": input, "COMD_FOLDER": settings.filters.commandFolder, "COMD_FILTER": command,
     ]) { $1 }
     let process = try ChildProcess(
       program: "/bin/sh", ["-c", ChildProcess.supervisor], environment: environment,

@@ -166,23 +166,21 @@ public final class InputCheck: Sendable {
   ) -> [[Turn<Digest>]] {
     let builder = SampleBuilder(preparation, student: student)
     let file = settings.data.conversations ?? settings.data.captions ?? ""
-    func addTraining(on samples: [TrainingSample]) {
-      report.trainings.insert(
-        InputReport.Training(
-          name: "stage 1", samples: samples.count,
-          steps: settings.pretrain.extended(to: settings.minSteps.pretrain, samples: samples.count)
-            .steps(samples: samples.count)), at: 0)
+    func addTraining(samples count: Int) {
+      let arguments = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: count)
+      let steps = arguments.steps(samples: count)
+      report.trainings.insert(.init(name: "stage 1", samples: count, steps: steps), at: 0)
     }
     do {
       if settings.encoderDistillation != nil {
-        addTraining(on: try builder.imageSamples(of: pool))
+        addTraining(samples: try builder.imageSamples(of: pool).count)
         return []
       }
       var material = try builder.pretrainingMaterial()
       let samples = try builder.samples(from: &material)
       report.sources.append(
         InputReport.Source("stage 1", file, records: material.total, material.skipped))
-      addTraining(on: samples)
+      addTraining(samples: samples.count)
       report.sampleTokens = InputReport.Spread(evenSubset(samples).map { student.length(of: $0) })
       return material.candidates.map(\.turns)
     } catch {

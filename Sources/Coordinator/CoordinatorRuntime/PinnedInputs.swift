@@ -54,9 +54,9 @@ extension RunStore {
   /// Pins the contents of a model once the run has started.
   ///
   /// - Throws: `PreparationError.otherModel` if the run was started with a different model.
-  func pin(_ model: Digest, as role: String, at path: String, in folder: RunFolder) throws {
+  func pin(_ model: Digest, as role: String, at path: String) throws {
     if let before = try fact(Fact.model(role)), before != model.hex, try phase() != .preparing {
-      throw PreparationError.otherModel(role: role, path: path, folder: folder.path)
+      throw PreparationError.otherModel(role: role, path: path, folder: folder)
     }
     try setFact(Fact.model(role), model.hex)
   }

@@ -17,7 +17,7 @@ package actor PredictionCluster: Backend, WorkerHost {
     var address: Digest
     /// The images that workers fetch from the user's files.
     var images: [Digest]
-    var waiting: [CheckedContinuation<JobOutcome, any Error>]
+    var waiting: [CheckedContinuation<Reply, any Error>]
   }
 
   /// Messages are collected for this long: waking the threads for each would cost as much as
@@ -121,35 +121,29 @@ package actor PredictionCluster: Backend, WorkerHost {
   ///
   /// - Throws: what ended `run`.
   package func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
-    var files: [Digest: String] = [:]
+    var paths: [Digest: String] = [:]
     for image in images {
       if image.path == nil { _ = try store.blobs.put(image.read()) }
-      files[image.digest] = image.path
+      paths[image.digest] = image.path
     }
-    return Reply(try await outcome(of: request, files: files))
-  }
-
-  private func outcome(of request: GenerationRequest, files: [Digest: String]) async throws
-    -> JobOutcome
-  {
     if let end { throw end }
     let address = Digest(of: .generation(request))
     if let number = numbers[address] {
       return try await withCheckedThrowingContinuation { pending[number]?.waiting.append($0) }
     }
-    var images: [Digest] = []
-    for (image, path) in files {
-      if shown[image] == nil, (try? self.files.digest(ofFile: path) { _ in image }) == nil {
-        release(images)
-        return .failure(.imageUnreadable(image, "its file was removed"))
+    var held: [Digest] = []
+    for (image, path) in paths {
+      if shown[image] == nil, (try? files.digest(ofFile: path) { _ in image }) == nil {
+        release(held)
+        return Reply(.failure(.imageUnreadable(image, "its file was removed")))
       }
       shown[image, default: (path, 0)].requests += 1
-      images.append(image)
+      held.append(image)
     }
     submitted += 1
     numbers[address] = submitted
     return try await withCheckedThrowingContinuation { waiting in
-      pending[submitted] = Pending(address: address, images: images, waiting: [waiting])
+      pending[submitted] = Pending(address: address, images: held, waiting: [waiting])
       handle(.submitted(submitted, request, address: address))
     }
   }
@@ -192,7 +186,7 @@ package actor PredictionCluster: Backend, WorkerHost {
         guard let ended = pending.removeValue(forKey: number) else { continue }
         numbers[ended.address] = nil
         release(ended.images)
-        for waiting in ended.waiting { waiting.resume(returning: outcome) }
+        for waiting in ended.waiting { waiting.resume(returning: Reply(outcome)) }
       case .fail(let trouble):
         stop(Aborted(description: "\(trouble). Fix the error and rerun the command to resume"))
       }

@@ -125,14 +125,12 @@ extension Preparation {
     for note in notes { log.notice("\(asked.name): \(note)") }
   }
 
-  static let validationTitle = "held-out"
-
   /// The validation set, fixed when the run starts; nil if there is none.
   func validationSet(_ questions: [InstructionDraft]) throws -> EvaluationQuestions? {
     if try store.phase().hasPool { return try store.largeValue(Fact.validation) }
     if questions.isEmpty { return nil }
     let asked = EvaluationQuestions(
-      name: Self.validationTitle, items: questions.map { EvaluationQuestion($0.instruction) },
+      name: RunReport.validationSet, items: questions.map { EvaluationQuestion($0.instruction) },
       sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
     try store.setLargeValue(Fact.validation, asked)
     return asked

@@ -48,7 +48,7 @@ extension Preparation {
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     try save(scratch)
     let manifest = try ModelManifest(scanning: scratch) { try store.blobs.put(file: $0) }
-    if let pin { try store.pin(manifest.digest, as: pin.name, at: pin.path, in: folder) }
+    if let pin { try store.pin(manifest.digest, as: pin.name, at: pin.path) }
     return try store.blobs.put(manifest.canonicalBytes)
   }
 
@@ -70,7 +70,7 @@ extension Preparation {
       let manifest = try fileDigests.manifest(of: paths, in: folder) { [progress] in progress.add(1)
       }
       let digest = try store.blobs.put(manifest.canonicalBytes)
-      try store.pin(digest, as: role, at: path, in: folder)
+      try store.pin(digest, as: role, at: path)
       if let checked { try checkWeights(checked, role, digest) }
       try fileDigests.save()
       return (checked, digest)

@@ -18,7 +18,8 @@ extension Preparation {
     -> RequestPlan?
   {
     if try store.phase().hasPool {
-      let plan = try store.requestPlan()
+      let stored: RequestPlan?? = try store.largeValue(Fact.requestPlan)
+      let plan = stored ?? nil
       if plan != nil, !pool.isEmpty { pool = try store.instructions(iteration: 1) }
       return plan
     }
@@ -112,13 +113,6 @@ extension Preparation {
       "max_teacher_requests allows first instructions for \(count) of \(names.count) images")
     var random = SeededRandom(seed: settings.method.seed, "images within the limit")
     return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
-  }
-}
-
-extension RunStore {
-  func requestPlan() throws -> RequestPlan? {
-    let stored: RequestPlan?? = try largeValue(Fact.requestPlan)
-    return stored ?? nil
   }
 }
 

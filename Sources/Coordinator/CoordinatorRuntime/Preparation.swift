@@ -163,7 +163,7 @@ extension ClusterSettings {
   /// Names of the evaluation sets in reports. A table is named after its file. Duplicate names,
   /// including the validation set's, are numbered.
   var evaluationTitles: [String] {
-    var uses = [Preparation.validationTitle: 1]
+    var uses = [RunReport.validationSet: 1]
     return evaluate.map { evaluation in
       let file = URL(filePath: evaluation.path).deletingPathExtension().lastPathComponent
       let title = evaluation.name == .table ? file : evaluation.name.rawValue

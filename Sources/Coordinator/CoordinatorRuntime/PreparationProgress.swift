@@ -3,15 +3,11 @@ import Locks
 
 /// The current step, updated by the reading code and shown by `comd status` and the progress line.
 package final class PreparationProgress: Sendable {
-  private struct State {
-    var step: PreparationStep
-    var begun: ContinuousClock.Instant
-  }
-  private let state = Mutex<State?>(nil)
+  private let state = Mutex<(step: PreparationStep, begun: ContinuousClock.Instant)?>(nil)
 
   package func begin(_ what: String, unit: String, total: Int? = nil) {
     let step = PreparationStep(what: what, unit: unit, total: total)
-    state.withLock { $0 = State(step: step, begun: .now) }
+    state.withLock { $0 = (step, .now) }
   }
 
   func update(_ done: Int, of total: Int? = nil) {

@@ -1,6 +1,8 @@
 import CoordinatorCore
+import Datasets
 import Distillation
 import Domain
+import Evaluation
 import Foundation
 import BlobStore
 import Settings
@@ -27,7 +29,6 @@ struct ReportWriter {
   let folder: RunFolder
   let settings: ClusterSettings
   let io: any RecipeIO
-  let configText: String
   let input: RunInput
   let store: RunStore
 
@@ -43,7 +44,7 @@ struct ReportWriter {
       run: settings.run, sets: input.evaluationSets.map(\.name),
       student: store.savedStudent(validation: input.validation).map { (folder.student, $0) })
     (report.version, report.kernelSet) = (comdVersion, kernelSet)
-    report.configSha256 = Digest(hashing: configText.utf8).hex
+    report.configSha256 = try store.fact(Fact.config)
     report.firstInstructions = try store.value(Fact.firstInstructions)
     report.pretraining?.pairs = try store.pretrainingSamples()
     report.firstEvaluations = try withReferenceScores(report.firstEvaluations, iteration: 0)
@@ -80,6 +81,36 @@ struct ReportWriter {
     return report
   }
 
+  /// Adds a score against the instruction file's references for each of `evaluations` that is on
+  /// the validation set, which itself measures agreement with the teacher. This needs no request.
+  ///
+  /// A short reference is graded as correct or incorrect, a long one by its ROUGE-L with the
+  /// answer. Questions without a reference do not count.
+  private func withReferenceScores(
+    _ evaluations: [RunReport.Evaluation]?, iteration: Int
+  ) throws -> [RunReport.Evaluation]? {
+    guard var all = evaluations, let set = input.validation else { return evaluations }
+    let questions = input.evaluationSets[set].items
+    guard questions.contains(where: { $0.reference != nil }) else { return all }
+    let expected = questions.map { question in
+      question.reference.map { expectedAnswer($0, to: question.text) ?? .like($0) }
+    }
+    for agreement in all where agreement.set == RunReport.validationSet {
+      guard let subject = EvaluationSubject(rawValue: agreement.subject) else { continue }
+      let answers = try store.results(of: subject, set: set, iteration: iteration).mapValues(\.text)
+      let credits = expected.enumerated().compactMap { item, expected in
+        expected.map {
+          if case .credit(let credit) = grade(answers[item] ?? "", for: $0) { credit } else { 0.0 }
+        }
+      }
+      var score = agreement
+      (score.set, score.items) = ("validation-references", credits.count)
+      score.accuracy = credits.reduce(0, +) / Double(max(1, credits.count))
+      all.append(score)
+    }
+    return all
+  }
+
   /// Nil if the judge was not tested, or is still being tested.
   private func judgeOutcome() throws -> JudgeTrial.Outcome? {
     if try store.phase() == .checkingJudge { return nil }
@@ -114,9 +145,4 @@ extension RunStore {
 
   /// The number of samples that the student was pretrained on.
   public func pretrainingSamples() throws -> Int { try fact(Fact.pairs).flatMap { Int($0) } ?? 0 }
-}
-
-extension RunReport {
-  /// The name of the evaluation set that compares the student with its teacher.
-  package static let validationSet = Preparation.validationTitle
 }

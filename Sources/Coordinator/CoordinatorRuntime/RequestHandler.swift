@@ -116,14 +116,3 @@ struct RequestHandler: Sendable {
       """)
   }
 }
-
-extension RunStore {
-  /// The answer to `Request.lookUp`.
-  func lookUp(_ queries: [AddressQuery]) throws -> Event {
-    let known = try ledger.results(for: queries.map(\.address))
-    let found = queries.compactMap { query in
-      known[query.address].map { KnownResult(job: query.job, result: $0) }
-    }
-    return .lookedUp(asked: queries.map(\.job), found: found)
-  }
-}

@@ -8,10 +8,7 @@ import Locks
 /// Reads a run's instructions, images, answers and scores for display. Works while the coordinator
 /// is running.
 public final class RunExamples: Sendable {
-  private struct Sources: Sendable {
-    var store: RunStore
-    var files: FileDigestCache
-  }
+  private typealias Sources = (store: RunStore, files: FileDigestCache)
 
   private let folder: RunFolder
   private let sources = Mutex<Sources?>(nil)
@@ -38,10 +35,8 @@ public final class RunExamples: Sendable {
   private func open() throws -> Sources {
     // The list of images is complete when all have been read.
     if let known = sources.withLock({ $0 }), known.files.isWhole { return known }
-    let new = Sources(
-      store: try RunStore(reading: folder.path),
-      files: FileDigestCache(
-        path: folder.fileDigests, blobs: BlobFolder(reading: folder.path + "/blobs")))
+    let store = try RunStore(reading: folder.path)
+    let new = (store, FileDigestCache(path: folder.fileDigests, blobs: store.blobs))
     sources.withLock { $0 = new }
     return new
   }

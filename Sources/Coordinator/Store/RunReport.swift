@@ -203,6 +203,9 @@ package struct RunReport: Codable, Equatable, Sendable {
   /// The first skipped records and quarantined jobs of each phase. `RUN/skipped` lists all.
   package var skipped: [SkippedRecords]?
 
+  /// The name of the evaluation set that compares the student with its teacher.
+  package static let validationSet = "held-out"
+
   package static func encoder() -> JSONEncoder {
     let encoder = JSONEncoder()
     encoder.keyEncodingStrategy = .convertToSnakeCase
