@@ -2,7 +2,6 @@ import Datasets
 import Distillation
 import Domain
 import Executors
-import Foundation
 import Logging
 import Settings
 import Store

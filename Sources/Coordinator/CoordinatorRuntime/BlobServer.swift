@@ -1,7 +1,6 @@
 import CoordinatorCore
 import Domain
 import Executors
-import Foundation
 import BlobStore
 import Logging
 import WireFormat

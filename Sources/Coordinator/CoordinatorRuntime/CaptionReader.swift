@@ -2,7 +2,6 @@ import Store
 import Datasets
 import Distillation
 import Domain
-import Foundation
 import Logging
 import Settings
 

@@ -1,5 +1,4 @@
 import BlobStore
-import ChatTemplates
 public import CoordinatorCore
 import Domain
 public import Executors

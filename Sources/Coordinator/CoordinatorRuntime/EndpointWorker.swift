@@ -2,7 +2,6 @@ import CoordinatorCore
 import Domain
 import Endpoints
 import Executors
-import Foundation
 import Logging
 import Store
 import Transport

@@ -1,4 +1,3 @@
-import ChatTemplates
 public import CoordinatorCore
 import Datasets
 import Distillation

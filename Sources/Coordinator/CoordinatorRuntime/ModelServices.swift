@@ -1,4 +1,3 @@
-import CoordinatorCore
 public import Domain
 import Endpoints
 import BlobStore

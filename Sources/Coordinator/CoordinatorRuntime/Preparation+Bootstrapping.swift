@@ -1,9 +1,7 @@
-import ChatTemplates
 import CoordinatorCore
 import Datasets
 import Distillation
 import Domain
-import Foundation
 import Logging
 import PromptEncoding
 import Settings

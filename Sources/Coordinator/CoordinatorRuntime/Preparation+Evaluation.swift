@@ -4,8 +4,6 @@ import Datasets
 import Distillation
 import Domain
 import Evaluation
-import Foundation
-import BlobStore
 import Logging
 import PromptEncoding
 import Settings

@@ -1,9 +1,6 @@
-import CoordinatorCore
 import Datasets
 import Distillation
 import Domain
-import Foundation
-import BlobStore
 import Settings
 import Store
 

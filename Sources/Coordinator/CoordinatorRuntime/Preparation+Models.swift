@@ -1,5 +1,4 @@
 import ChatTemplates
-import Distillation
 package import Domain
 import Executors
 import Formats

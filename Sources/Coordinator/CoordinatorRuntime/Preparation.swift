@@ -3,8 +3,6 @@ import CoordinatorCore
 package import Datasets
 package import Distillation
 package import Domain
-import Executors
-import Formats
 import Foundation
 import BlobStore
 package import Logging

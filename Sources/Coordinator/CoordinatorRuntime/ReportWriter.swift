@@ -1,10 +1,8 @@
-import CoordinatorCore
 import Datasets
 import Distillation
 import Domain
 import Evaluation
 import Foundation
-import BlobStore
 import Settings
 public import Store
 

@@ -1,7 +1,5 @@
 public import Domain
 import Formats
-import Foundation
-import BlobStore
 public import Store
 import Locks
 

@@ -1,5 +1,4 @@
 import CoordinatorCore
-import Distillation
 import Domain
 import Settings
 

@@ -1,5 +1,4 @@
 import CoordinatorCore
-import CoordinatorRuntime
 import Domain
 
 /// The status in Prometheus's text format; `Examples/monitoring/metrics.txt` is an example.

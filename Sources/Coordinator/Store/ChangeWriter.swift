@@ -1,6 +1,5 @@
 import WireFormat
 import Domain
-import Foundation
 
 /// Writes changes within one transaction. Writes are idempotent.
 struct ChangeWriter {

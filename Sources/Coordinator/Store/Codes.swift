@@ -72,7 +72,8 @@ extension ProposalOutcome {
     case .admitted(let id): [ProposalCode.admitted, id.number, nil, nil]
     case .rejected(.empty): [ProposalCode.empty, nil, nil, nil]
     case .rejected(.form(let words)): [ProposalCode.form, nil, nil, words]
-    case .rejected(.tooSimilar(let id, let score)): [ProposalCode.tooSimilar, id.number, score, nil]
+    case .rejected(.tooSimilar(let id, let score)):
+      [ProposalCode.tooSimilar, id.number, score, nil]
     case .rejected(.failed): [ProposalCode.failed, nil, nil, nil]
     }
   }

@@ -1,5 +1,4 @@
 import Domain
-import Foundation
 
 /// Reads a run from one snapshot of the database.
 extension Database {

@@ -1,6 +1,5 @@
 import WireFormat
 import Domain
-import Foundation
 
 extension Database {
   func trainings() throws -> [RestoredTraining] {

@@ -108,7 +108,8 @@ struct Fields {
   }
 
   /// A blob in one of this program's formats.
-  func decoded<Value>(_ index: Int, _ decode: ([UInt8]) throws -> Value) throws(StoreError) -> Value {
+  func decoded<Value>(_ index: Int, _ decode: ([UInt8]) throws -> Value) throws(StoreError) -> Value
+  {
     guard let value = try? decode(data(index)) else { throw damaged(index) }
     return value
   }

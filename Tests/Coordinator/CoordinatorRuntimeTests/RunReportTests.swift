@@ -46,6 +46,7 @@ struct RunReportTests {
   func golden() throws {
     let expected = try String(contentsOf: Self.golden, encoding: .utf8)
     let report = try RunReport.decoder().decode(RunReport.self, from: Data(expected.utf8))
-    #expect(String(decoding: try RunReport.encoder().encode(report), as: UTF8.self) + "\n" == expected)
+    #expect(
+      String(decoding: try RunReport.encoder().encode(report), as: UTF8.self) + "\n" == expected)
   }
 }
