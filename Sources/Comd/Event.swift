@@ -38,7 +38,11 @@ package struct Reporter: Sendable {
 
   package init(_ send: @escaping EventHandler) {
     self.send = send
-    serviceLog = { Logger(label: $0) { _ in EventLog(send: send) } }
+    serviceLog = { label in
+      Logger(label: label) { _ in
+        EventLog { send($0.level < .warning ? .info("\($0.message)") : .warning("\($0.message)")) }
+      }
+    }
     onStatus = { send(.progress(ProgressUpdate($0))) }
   }
 
@@ -85,19 +89,20 @@ extension ProgressUpdate {
   }
 }
 
-private struct EventLog: LogHandler {
-  let send: EventHandler
-  var logLevel = Logger.Level.info
-  var metadata = Logger.Metadata()
+/// Passes each event of a log to a closure, without the logger's own metadata.
+package struct EventLog: LogHandler {
+  private let write: @Sendable (LogEvent) -> Void
+  package var logLevel = Logger.Level.info
+  package var metadata = Logger.Metadata()
 
-  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+  package init(_ write: @escaping @Sendable (LogEvent) -> Void) { self.write = write }
+
+  package subscript(metadataKey key: String) -> Logger.Metadata.Value? {
     get { metadata[key] }
     set { metadata[key] = newValue }
   }
 
-  func log(event: LogEvent) {
-    send(event.level < .warning ? .info("\(event.message)") : .warning("\(event.message)"))
-  }
+  package func log(event: LogEvent) { write(event) }
 }
 
 extension Reporter {

@@ -13,7 +13,27 @@ let chosenLogLevel = ProcessInfo.processInfo.environment["COMD_LOG"]
 /// - Parameter isVerbose: if false, standard error gets only what is at `notice` or above, without
 ///   times and incarnations. The file gets everything.
 func makeLogger(_ label: String, file: LogFile? = nil, isVerbose: Bool = true) -> Logger {
-  var logger = Logger(label: label) { LogLines(label: $0, file: file, isVerbose: isVerbose) }
+  let handler = EventLog { event in
+    let facts = (event.metadata ?? [:]).mapValues(\.description)
+    let message = event.message.description
+    let pairs = facts.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
+    file?.append(message + pairs, event.level)
+    if !isVerbose {
+      if event.level < .notice { return }
+      let plain = message.replacing(/#[0-9a-f]{12,16}\b/, with: "")
+      let level = event.level == .notice ? "" : "\(event.level): "
+      return liveLine.write("comd: \(level)\(plain)".printableLine)
+    }
+    if logsJSON {
+      let object = LogObject(
+        level: event.level.rawValue, label: label, message: message, metadata: facts)
+      return liveLine.write(object.line)
+    }
+    let time = Date.now.formatted(.iso8601.time(includingFractionalSeconds: true))
+    // Text from a worker must not be able to forge log lines.
+    liveLine.write("\(time) \(event.level) \(message)\(pairs)".printableLine)
+  }
+  var logger = Logger(label: label) { _ in handler }
   logger.logLevel = chosenLogLevel ?? .info
   return logger
 }
@@ -43,41 +63,6 @@ package func makeQuietLogger(_ label: String) -> Logger {
   var logger = makeLogger(label)
   logger.logLevel = .warning
   return logger
-}
-
-private struct LogLines: LogHandler {
-  var label: String
-  var file: LogFile?
-  var isVerbose = true
-  var logLevel = Logger.Level.info
-  var metadata = Logger.Metadata()
-
-  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-    get { metadata[key] }
-    set { metadata[key] = newValue }
-  }
-
-  func log(event: LogEvent) {
-    let facts = metadata.merging(event.metadata ?? [:]) { $1 }.mapValues(\.description)
-    let message = event.message.description
-    let pairs = facts.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
-    file?.append(message + pairs, event.level)
-    if !isVerbose {
-      if event.level < .notice { return }
-      let plain = message.replacing(/#[0-9a-f]{12,16}\b/, with: "")
-      let level = event.level == .notice ? "" : "\(event.level): "
-      return liveLine.write("comd: \(level)\(plain)".printableLine)
-    }
-    if logsJSON {
-      let object = LogObject(
-        level: event.level.rawValue, label: label, message: message, metadata: facts)
-      liveLine.write(object.line)
-      return
-    }
-    let time = Date.now.formatted(.iso8601.time(includingFractionalSeconds: true))
-    // Text from a worker must not be able to forge log lines.
-    liveLine.write("\(time) \(event.level) \(message)\(pairs)".printableLine)
-  }
 }
 
 /// Whether `COMD_LOG_FORMAT` selects JSON logs on standard error, one object per line.
