@@ -97,9 +97,10 @@ package struct LocalCluster: Sendable {
       try write(JSONEncoder().encode(["engine": commands]), toFile: path)
       options += ["--engine", path]
     }
-    let processes = WorkerProcesses(
+    var processes = WorkerProcesses(
       runFolder: folder, options: options,
-      environment: childEnvironment(running: Array(commands.values), keys: keyVariables), reporter)
+      environment: childEnvironment(running: Array(commands.values), keys: keyVariables),
+      reporter: reporter)
     do {
       try await processes.run(names)
     } catch {
