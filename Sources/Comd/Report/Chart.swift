@@ -14,23 +14,21 @@ struct ChartLine {
 ///   - top: the upper end of the y axis; nil for a round number above all values.
 ///   - tick: formats a value of the y axis.
 func lineChart(
-  _ title: String, _ lines: [ChartLine], top: Double? = nil, tick: (Double) -> String
+  _ title: String, _ lines: [ChartLine], top: Double? = nil, tick: @escaping (Double) -> String
 ) -> String {
-  let frame = ChartFrame()
   let all = lines.flatMap(\.points)
   guard let left = all.map(\.x).min(), let right = all.map(\.x).max() else { return "" }
-  let upper = top ?? roundedUp(all.map(\.y).max() ?? 1)
+  let frame = ChartFrame(upper: top ?? roundedUp(all.map(\.y).max() ?? 1), tick: tick)
   func x(_ value: Double) -> Double {
     frame.left + (right > left ? (value - left) / (right - left) : 0.5) * frame.plotWidth
   }
-  var body = frame.axis(upper: upper, tick: tick)
+  var body = ""
   var labeled = -Double.infinity
   for value in Set(all.map(\.x)).sorted() where x(value) - labeled >= 40 {
     labeled = x(value)
-    body += text(short: "\(Int(value))", x: x(value), y: frame.bottom + 18, anchor: "middle")
+    body += frame.label("\(Int(value))", x: x(value))
   }
-  body += frame.draw(lines, x: x, upper: upper, tick: tick)
-  return figure(title, frame, body, legend: lines.map(\.name))
+  return frame.figure(title, body + frame.draw(lines, x: x), legend: lines.map(\.name))
 }
 
 /// Fractions against speeds on a logarithmic axis, as inline SVG.
@@ -41,69 +39,63 @@ func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double
   guard let left = all.map(\.x).min(), let right = all.map(\.x).max(), left > 0, right < 1e9,
     let lowest = all.map(\.y).min()
   else { return "" }
-  let frame = ChartFrame(lower: 1 - ([0.04, 0.08, 0.2, 0.4, 0.6].first { 1 - $0 <= lowest } ?? 1))
+  let span = [0.04, 0.08, 0.2, 0.4, 0.6].first { 1 - $0 <= lowest } ?? 1
+  let frame = ChartFrame(lower: 1 - span, upper: 1, tick: wholePercent)
   func x(_ speed: Double) -> Double {
     frame.left + log(1.2 * speed / left) / log(1.44 * right / left) * frame.plotWidth
   }
-  let tick = wholePercent
-  var body = frame.axis(upper: 1, tick: tick) + frame.draw(lines, x: x, upper: 1, tick: tick)
+  var body = frame.draw(lines, x: x)
   for speed in (-2...8).flatMap({ power in [1, 2, 5].map { $0 * pow(10, Double(power)) } })
   where (left / 1.2...right * 1.2).contains(speed) {
-    body += text(
-      short: String(format: "%g", speed), x: x(speed), y: frame.bottom + 18, anchor: "middle")
+    body += frame.label(String(format: "%g", speed), x: x(speed))
   }
   if let point {
     body += String(
       format: "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"8\" fill=\"none\" stroke=\"currentColor\"/>",
-      x(point.x), frame.y(point.y, upper: 1))
+      x(point.x), frame.y(point.y))
   }
-  return figure(title, frame, body, legend: lines.map(\.name))
+  return frame.figure(title, body, legend: lines.map(\.name))
 }
 
 /// Groups of bars as inline SVG: one group for each label, one bar for each name.
-func barChart(
-  _ title: String, labels: [String], names: [String], values: [[Double]],
-  tick: (Double) -> String
-) -> String {
-  let frame = ChartFrame()
+func barChart(_ title: String, labels: [String], names: [String], values: [[Double]]) -> String {
   guard !labels.isEmpty, !names.isEmpty else { return "" }
-  let upper = roundedUp(values.joined().max() ?? 1)
-  var body = frame.axis(upper: upper, tick: tick)
+  let frame = ChartFrame(upper: roundedUp(values.joined().max() ?? 1), tick: short)
+  var body = ""
   let group = frame.plotWidth / Double(labels.count)
   let bar = group * 0.8 / Double(names.count)
   for (place, label) in labels.enumerated() {
     let start = frame.left + Double(place) * group + group * 0.1
     for (index, value) in values[place].enumerated() {
-      let top = frame.y(value, upper: upper)
+      let top = frame.y(value)
       body += String(
         format: "<rect class=\"bar s%d\" x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\">",
         index % 8, start + Double(index) * bar, top, max(1, bar - 1), frame.bottom - top)
-      body += "<title>\(escaped(names[index])): \(tick(value))</title></rect>"
+      body += "<title>\(escaped(names[index])): \(short(value))</title></rect>"
     }
-    body += text(short: label, x: start + group * 0.4, y: frame.bottom + 18, anchor: "middle")
+    body += frame.label(label, x: start + group * 0.4)
   }
-  return figure(title, frame, body, legend: names)
+  return frame.figure(title, body, legend: names)
 }
 
-/// The position of the plot within the chart, in SVG's user units.
+/// The position of the plot within a chart of 640 × 300 SVG user units.
 private struct ChartFrame {
-  let width = 640.0, height = 300.0
   let left = 56.0, right = 624.0, top = 16.0, bottom = 264.0
-  /// The lower end of the y axis.
+  /// The ends of the y axis, and how its values are written.
   var lower = 0.0
+  let upper: Double
+  let tick: (Double) -> String
   var plotWidth: Double { right - left }
 
-  func y(_ value: Double, upper: Double) -> Double {
+  func y(_ value: Double) -> Double {
     bottom - (upper > lower ? min(1, max(0, (value - lower) / (upper - lower))) : 0)
       * (bottom - top)
   }
 
-  func draw(_ lines: [ChartLine], x: (Double) -> Double, upper: Double, tick: (Double) -> String)
-    -> String
-  {
+  func draw(_ lines: [ChartLine], x: (Double) -> Double) -> String {
     var body = ""
     for (index, line) in lines.enumerated() {
-      let places = line.points.map { (x($0.x), y($0.y, upper: upper)) }
+      let places = line.points.map { (x($0.x), y($0.y)) }
       let path = places.map { String(format: "%.1f,%.1f", $0.0, $0.1) }.joined(separator: " ")
       // There are eight colors.
       let dashes = index < 8 ? "" : " stroke-dasharray=\"6 4\""
@@ -117,40 +109,40 @@ private struct ChartFrame {
       for (point, margin) in zip(line.points, line.margins) {
         body += String(
           format: "<path class=\"line s%d\" d=\"M%.1f %.1fV%.1f\"/>", index % 8, x(point.x),
-          y(point.y - margin, upper: upper), y(point.y + margin, upper: upper))
+          y(point.y - margin), y(point.y + margin))
       }
     }
     return body
   }
 
-  /// Four grid lines with their values.
-  func axis(upper: Double, tick: (Double) -> String) -> String {
-    (0...4).map { step in
+  /// A label of the x axis.
+  func label(_ label: String, x: Double) -> String {
+    text(label, x: x, y: bottom + 18, anchor: "middle")
+  }
+
+  /// The body over four grid lines with their values.
+  func figure(_ title: String, _ body: String, legend: [String]) -> String {
+    let grid = (0...4).map { step in
       let value = lower + (upper - lower) * Double(step) / 4
-      let y = y(value, upper: upper)
+      let y = y(value)
       return String(
         format: "<line class=\"grid\" x1=\"%.0f\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>",
-        left, right, y, y) + text(short: tick(value), x: left - 8, y: y + 4, anchor: "end")
-    }.joined()
+        left, right, y, y) + text(tick(value), x: left - 8, y: y + 4, anchor: "end")
+    }
+    let names = legend.enumerated().map { index, name in
+      "<span class=\"key\"><i class=\"s\(index % 8)\"></i>\(escaped(name))</span>"
+    }
+    return """
+      <figure><figcaption>\(escaped(title))</figcaption>
+      <svg viewBox="0 0 640 300" role="img">\(grid.joined())\(body)</svg>
+      <div class="legend">\(names.joined())</div></figure>
+      """
   }
 }
 
-private func text(short: String, x: Double, y: Double, anchor: String) -> String {
+private func text(_ text: String, x: Double, y: Double, anchor: String) -> String {
   String(format: "<text x=\"%.1f\" y=\"%.1f\" text-anchor=\"\(anchor)\">", x, y)
-    + escaped(short) + "</text>"
-}
-
-private func figure(_ title: String, _ frame: ChartFrame, _ body: String, legend: [String])
-  -> String
-{
-  let names = legend.enumerated().map { index, name in
-    "<span class=\"key\"><i class=\"s\(index % 8)\"></i>\(escaped(name))</span>"
-  }
-  return """
-    <figure><figcaption>\(escaped(title))</figcaption>
-    <svg viewBox="0 0 \(Int(frame.width)) \(Int(frame.height))" role="img">\(body)</svg>
-    <div class="legend">\(names.joined())</div></figure>
-    """
+    + escaped(text) + "</text>"
 }
 
 func wholePercent(_ share: Double) -> String { String(format: "%.0f %%", 100 * share) }

@@ -99,32 +99,26 @@ func definitionList(_ facts: [(String, String?)]) -> String {
 
 private func charts(_ report: RunReport) -> [String] {
   let iterations = report.iterations
-  func curve(_ name: String, _ value: (RunReport.Iteration) -> Double?) -> ChartLine {
-    ChartLine(
-      name: name,
-      points: iterations.compactMap { iteration in
-        value(iteration).map { (x: Double(iteration.index), y: $0) }
-      })
+  func curve(_ name: String, _ values: [(iteration: Int, value: Double?)]) -> ChartLine {
+    ChartLine(name: name, points: values.compactMap { x, y in y.map { (x: Double(x), y: $0) } })
   }
-  let labels = iterations.map { "\($0.index)" }
+  func bars(_ title: String, _ names: [String], _ counts: (RunReport.Iteration) -> [Int?])
+    -> String
+  {
+    barChart(
+      title, labels: iterations.map { "\($0.index)" }, names: names,
+      values: iterations.map { counts($0).map { Double($0 ?? 0) } })
+  }
   let first = report.evaluationRuns.first
-  func accuracy(
-    _ name: String, _ share: (RunReport.Evaluation) -> Double?
-  ) -> ChartLine {
-    ChartLine(
-      name: name,
-      points: (first?.student ?? []).compactMap { iteration, evaluation in
-        share(evaluation).map { (x: Double(iteration), y: $0) }
-      })
-  }
-  var student = accuracy("student") { $0.accuracy }
-  student.margins = (first?.student ?? []).map { $0.evaluation.margin ?? 0 }
+  let evaluations = first?.student ?? []
+  var student = curve("student", evaluations.map { ($0, $1.accuracy) })
+  student.margins = evaluations.map { $0.evaluation.margin ?? 0 }
   // The teacher is evaluated once.
   let teacher = (first?.baselines ?? []).filter { $0.subject == "teacher" }.map { teacher in
     ChartLine(name: "teacher", points: student.points.map { (x: $0.x, y: teacher.accuracy) })
   }
   let categories = (first?.categories ?? []).map { category in
-    accuracy(category) { $0.byCategory?[category] }
+    curve(category, evaluations.map { ($0, $1.byCategory?[category]) })
   }
   return [
     lineChart(
@@ -134,38 +128,26 @@ private func charts(_ report: RunReport) -> [String] {
     lineChart(
       "Fine-tuning loss",
       [
-        curve("first step") { $0.fineTuning?.lossFirst },
-        curve("last step") { $0.fineTuning?.lossLast },
+        curve("first step", iterations.map { ($0.index, $0.fineTuning?.lossFirst) }),
+        curve("last step", iterations.map { ($0.index, $0.fineTuning?.lossLast) }),
       ], tick: short),
-    barChart(
-      "Instructions by difficulty", labels: labels,
-      names: ["difficult", "easy", "unparsed"],
-      values: iterations.map { iteration in
-        let found = iteration.assessment
-        return [found?.difficult, found?.easy, found?.unparsed].map { Double($0 ?? 0) }
-      }, tick: short),
-    barChart(
-      "Generated instructions", labels: labels,
-      names: ["accepted", "too similar", "empty", "malformed"],
-      values: iterations.map { iteration in
-        let found = iteration.augmentation
-        return [
-          found?.accepted, found?.rejectedRougeL, found?.rejectedEmpty, found?.rejectedForm,
-        ].map { Double($0 ?? 0) }
-      }, tick: short),
-    barChart(
-      "Pool sizes", labels: labels, names: ["tuning pool (this iteration)", "cache pool (total)"],
-      values: iterations.map { [$0.pools?.tuning, $0.pools?.cache].map { Double($0 ?? 0) } },
-      tick: short),
+    bars("Instructions by difficulty", ["difficult", "easy", "unparsed"]) {
+      [$0.assessment?.difficult, $0.assessment?.easy, $0.assessment?.unparsed]
+    },
+    bars("Generated instructions", ["accepted", "too similar", "empty", "malformed"]) {
+      let found = $0.augmentation
+      return [found?.accepted, found?.rejectedRougeL, found?.rejectedEmpty, found?.rejectedForm]
+    },
+    bars("Pool sizes", ["tuning pool (this iteration)", "cache pool (total)"]) {
+      [$0.pools?.tuning, $0.pools?.cache]
+    },
   ].filter { !$0.isEmpty }
 }
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
-  let rows = accuracyRows(evaluationRun)
-  let title = "Accuracy by category, " + displayName(evaluationRun.name)
-  return htmlTable(title, (["kind"] + accuracyHeader(evaluationRun), rows))
-    + (rows.joined().contains { $0.hasSuffix("(?)") }
-      ? "<p>(?): not statistically significant.</p>" : "")
+  let table = evaluationRun.table(titled: "kind")
+  return htmlTable("Accuracy by category, " + displayName(evaluationRun.name), table)
+    + (mayBeChance(table) ? "<p>(?): not statistically significant.</p>" : "")
 }
 
 func htmlTable(_ title: String, _ table: Table) -> String {

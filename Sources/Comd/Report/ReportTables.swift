@@ -7,36 +7,35 @@ import Tasks
 
 /// The tables of a run, as text.
 package func reportText(_ report: RunReport) -> String {
-  var parts = ["run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")]
-  if let kernelSet = report.kernelSet { parts[0] += "\nkernels \(kernelSet)" }
-  if let verdict = report.verdict { parts.insert(verdict.text, at: 0) }
-  func add(_ table: Table) {
-    if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
+  func text(_ table: Table) -> String? {
+    table.rows.isEmpty ? nil : textTable(table.header, table.rows)
   }
-  if let first = firstInstructionsText(report) { parts.append("first instructions: " + first) }
-  if let stage = pretrainingText(report) { parts.append("pretraining: " + stage) }
-  add(iterationTable(report))
-  if let truncated = truncatedText(report) { parts.append(truncated) }
-  if let trial = report.judgeTrial { parts.append(trial.summary) }
-  if let judge = judgeText(report) { parts.append(judge) }
-  parts += report.evaluationRuns.map(accuracyTable)
-  if let curve = LearningCurve(report) { parts.append(curve.text) }
+  let title =
+    "run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")
+    + (report.kernelSet.map { "\nkernels \($0)" } ?? "")
+  var parts: [String?] = [
+    report.verdict?.text, title, firstInstructionsText(report).map { "first instructions: \($0)" },
+    pretrainingText(report).map { "pretraining: \($0)" }, text(iterationTable(report)),
+    truncatedText(report), report.judgeTrial?.summary, judgeText(report),
+  ]
+  for set in report.evaluationRuns {
+    let table = set.table(titled: "accuracy, " + displayName(set.name))
+    let note = mayBeChance(table) ? "\n(?): not statistically significant" : ""
+    parts.append(textTable(table.header, table.rows) + note)
+  }
   let costs = CostTables(report.costs ?? [])
-  add(costs.tokens)
-  add(costs.seconds)
-  add(workerTable(report.workers ?? []))
-  if let jobs = report.jobs { parts.append("jobs: " + jobsText(jobs)) }
-  if let faulty = report.faultyWorkers, !faulty.isEmpty {
-    parts.append(faulty.map(\.reason).joined(separator: "\n"))
-  }
-  add(tokenTable(report.tokens ?? []))
-  if let skipped = skippedText(report) { parts.append(skipped) }
-  if report.verdict == nil, let validation = validationText(report) { parts.append(validation) }
+  let faults = (report.faultyWorkers ?? []).map(\.reason)
+  parts += [
+    LearningCurve(report)?.text, text(costs.tokens), text(costs.seconds),
+    text(workerTable(report.workers ?? [])), report.jobs.map { "jobs: \(jobsText($0))" },
+    faults.isEmpty ? nil : faults.joined(separator: "\n"), text(tokenTable(report.tokens ?? [])),
+    skippedText(report), report.verdict == nil ? validationText(report) : nil,
+  ]
   if let student = report.student {
     parts.append(
       "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))
   }
-  return parts.joined(separator: "\n\n")
+  return parts.compactMap(\.self).joined(separator: "\n\n")
 }
 
 /// Nil if nothing was skipped.
@@ -127,44 +126,28 @@ func judgeText(_ report: RunReport) -> String? {
     + shares.joined(separator: ", ")
 }
 
-private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
-  let rows = accuracyRows(evaluationRun)
-  let title = "accuracy, " + displayName(evaluationRun.name)
-  return textTable([title] + accuracyHeader(evaluationRun), rows)
-    + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): not statistically significant" : "")
-}
-
-/// The headers of the columns after the category.
-func accuracyHeader(_ evaluationRun: RunReport.EvaluationRun) -> [String] {
-  accuracyColumns(evaluationRun).map(\.name) + (evaluationRun.change(nil) == nil ? [] : ["change"])
-}
-
-/// One row for each category, one for all items, and one for the confidence interval.
-func accuracyRows(_ evaluationRun: RunReport.EvaluationRun) -> [[String]] {
-  let evaluations = accuracyColumns(evaluationRun).map(\.evaluation)
-  let hasChange = evaluationRun.change(nil) != nil
-  func change(_ category: String?) -> [String] {
-    hasChange ? [evaluationRun.change(category)?.text ?? "–"] : []
-  }
-  return evaluationRun.categories.map { category in
-    [category] + evaluations.map { percent($0.byCategory?[category]) } + change(category)
-  } + [
-    ["all"] + evaluations.map { percent($0.accuracy) } + change(nil),
-    ["95 % CI: ±"] + evaluations.map { percent($0.margin) } + (hasChange ? [""] : []),
-  ]
-}
-
-/// The columns of the accuracy table: first the baselines, then the student per iteration.
-func accuracyColumns(
-  _ evaluationRun: RunReport.EvaluationRun
-) -> [(name: String, evaluation: RunReport.Evaluation)] {
-  evaluationRun.baselines.map {
-    (name: $0.subject == "student-blind" ? "no images" : $0.subject, evaluation: $0)
-  }
-    + evaluationRun.student.map { iteration, evaluation in
-      (name: iteration == 0 ? "before" : "after \(iteration)", evaluation: evaluation)
+extension RunReport.EvaluationRun {
+  /// One row for each category, one for all items, and one for the confidence interval. The columns
+  /// are the baselines, the student per iteration, and its change.
+  func table(titled title: String) -> Table {
+    let names =
+      baselines.map { $0.subject == "student-blind" ? "no images" : $0.subject }
+      + student.map { $0.iteration == 0 ? "before" : "after \($0.iteration)" }
+    let evaluations = baselines + student.map(\.evaluation)
+    func row(_ name: String, _ cells: [String], change: String?) -> [String] {
+      [name] + cells + (self.change(nil) == nil ? [] : [change ?? "–"])
     }
+    var rows = categories.map { name in
+      row(name, evaluations.map { percent($0.byCategory?[name]) }, change: change(name)?.text)
+    }
+    rows.append(row("all", evaluations.map { percent($0.accuracy) }, change: change(nil)?.text))
+    rows.append(row("95 % CI: ±", evaluations.map { percent($0.margin) }, change: ""))
+    return (row(title, names, change: "change"), rows)
+  }
 }
+
+/// Whether a table of accuracies has a change that is not statistically significant.
+func mayBeChance(_ table: Table) -> Bool { table.rows.joined().contains { $0.hasSuffix("(?)") } }
 
 func workerTable(_ workers: [RunReport.Worker]) -> Table {
   (
@@ -201,7 +184,7 @@ package func textTable(_ header: [String], _ rows: [[String]]) -> String {
   String(renderTable([header] + rows.map { $0.map(\.printableLine) }).dropLast())
 }
 
-package func number(_ value: Int?) -> String { value.map { "\($0)" } ?? "–" }
+private func number(_ value: Int?) -> String { value.map { "\($0)" } ?? "–" }
 
 /// A fraction 0…1 in percent, with one decimal.
 package func percent(_ share: Double?) -> String {
