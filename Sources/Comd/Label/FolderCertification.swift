@@ -46,6 +46,11 @@ final class FolderCertification: Sendable {
       }
       indices[key] = places[text]
     }
+
+    /// - Parameter reply: nil if it is not a valid answer.
+    mutating func record(_ reply: String?, _ digest: String) {
+      if reply == nil { refused.insert(digest) } else { add(reply, digest) }
+    }
   }
 
   private let task: ImageTask
@@ -88,11 +93,7 @@ final class FolderCertification: Sendable {
       guard let line = StudentLines.Line(members, isDocument: task.schema != nil) else {
         return false
       }
-      if line.isValid {
-        asked.add(line.answer, line.digest)
-      } else {
-        asked.refused.insert(line.digest)
-      }
+      asked.record(line.isValid ? line.answer : nil, line.digest)
       return true
     }
     requestsMax = max(0, min(limit.all - taught.count, limit.left.map { $0 + asked.count } ?? .max))
@@ -188,44 +189,37 @@ final class FolderCertification: Sendable {
   }
 
   /// Nil if the budget is spent.
-  private func outcome(ofLine index: Int, asking teacher: TaskModel?) async throws -> Certifier
-    .Outcome?
+  private func outcome(ofLine index: Int, asking teacher: TaskModel?) async throws
+    -> Certifier.Outcome?
   {
     let line = try lines[index]
-    if let known = asked.withLock({ $0.answers[line.digest] }) {
-      return .answer(known, agrees: line.isValid && task.agree(known, line.answer))
+    func outcome(_ answer: String) -> Certifier.Outcome {
+      .answer(answer, agrees: line.isValid && task.agree(answer, line.answer))
     }
+    if let known = asked.withLock({ $0.answers[line.digest] }) { return outcome(known) }
     if asked.withLock({ $0.answers.refused.contains(line.digest) }) { return .unanswered }
     guard let teacher else { throw TeacherNeeded() }
+    var answer: String?
     do {
       guard let image = try? InputImage(file: images + "/" + line.image),
         image.digest.abbreviated == line.digest
       else { throw ComdError.failed("\(images)/\(line.image) has changed; rerun the command") }
-      let answer = try await teacher.answer(image).answer.text
-      let members: [(String, JSONValue)] = [
-        ("image", .string(line.image)), ("answer", task.value(of: answer)),
-        ("source", .string("teacher")),
-        ("digest", .string(line.digest)),
-      ]
-      try asked.withLock {
-        try $0.file.append(.members(members))
-        $0.answers.add(answer, line.digest)
-      }
-      return .answer(answer, agrees: line.isValid && task.agree(answer, line.answer))
+      answer = try await teacher.answer(image).answer.text
     } catch ComdError.unanswered(let problem) {
       reporter.warning("the teacher gave no answer about \(problem)")
-      let members: [(String, JSONValue)] = [
-        ("image", .string(line.image)), ("answer", .null), ("invalid", .bool(true)),
-        ("digest", .string(line.digest)),
-      ]
-      try asked.withLock {
-        try $0.file.append(.members(members))
-        $0.answers.refused.insert(line.digest)
-      }
-      return .unanswered
     } catch Budget.End.spent, Budget.End.requests {
       return nil
     }
+    let members: [(String, JSONValue)] = [
+      ("image", .string(line.image)), ("answer", answer.map(task.value(of:)) ?? .null),
+      answer == nil ? ("invalid", .bool(true)) : ("source", .string("teacher")),
+      ("digest", .string(line.digest)),
+    ]
+    try asked.withLock {
+      try $0.file.append(.members(members))
+      $0.answers.record(answer, line.digest)
+    }
+    return answer.map(outcome) ?? .unanswered
   }
 
   // MARK: The output
