@@ -65,6 +65,7 @@ func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand
   -> ExitStatus
 {
   do {
+    defer { liveLine.clear() }
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }
     var command = try root.parseAsRoot(withPathsResolved(arguments))
     if var command = command as? any AsyncParsableCommand {

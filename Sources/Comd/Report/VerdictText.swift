@@ -7,10 +7,10 @@ package import Store
 import Tasks
 import Transformer
 
-/// What a task's run prints when it ends: the verdict, and where the student is.
-package func taskText(_ report: RunReport) -> String {
-  var parts = [report.verdict?.text, LearningCurve(report)?.text, skippedText(report)].compactMap(
-    \.self)
+/// What a run prints when it ends. For a task, that is the verdict, and where the student is.
+package func resultText(_ report: RunReport) -> String {
+  guard let verdict = report.verdict else { return reportText(report) }
+  var parts = [verdict.text, LearningCurve(report)?.text, skippedText(report)].compactMap(\.self)
   if let student = report.student?.path {
     parts.append(
       "student: \(student)\nto use it: comd predict \(student) IMAGES --out answers.jsonl")

@@ -1,24 +1,26 @@
+import Comd
 import Executors
 import Foundation
 import Logging
 import Settings
 import Locks
 
-/// Runs the work while a separate process serves the dashboard, so that no request, however large
-/// or malicious, can disturb the run. If the dashboard cannot start, the run continues without it.
+/// Like `untilStopped`, while a separate process serves the run's dashboard, so that no request,
+/// however large or malicious, can disturb the run. If it cannot start, the run goes on without it.
 ///
 /// - Parameter allowsOtherPort: whether a port that is in use is replaced by a free one.
 func withDashboard<Result: Sendable>(
-  at endpoint: Endpoint?, allowsOtherPort: Bool = false, runFolder: String,
-  _ work: () async throws -> Result
+  of run: Run, allowsOtherPort: Bool, _ work: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {
-  guard let endpoint else { return try await work() }
-  let options =
-    ["--dir", runFolder, "--listen", endpoint.authority, "--exit-with", "\(getpid())"]
-    + (allowsOtherPort ? ["--allow-other-port"] : [])
-  let page = Task { try await keepDashboard(options) }
-  defer { page.cancel() }
-  return try await work()
+  try await untilStopped {
+    guard let endpoint = run.settings.coordinator.dashboard else { return try await work() }
+    let options =
+      ["--dir", run.folder, "--listen", endpoint.authority, "--exit-with", "\(getpid())"]
+      + (allowsOtherPort ? ["--allow-other-port"] : [])
+    let page = Task { try await keepDashboard(options) }
+    defer { page.cancel() }
+    return try await work()
+  }
 }
 
 /// Runs `comd dashboard` until canceled, and restarts it whenever it exits.

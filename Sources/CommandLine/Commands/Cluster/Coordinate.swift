@@ -27,20 +27,12 @@ struct Coordinate: AsyncParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func run() async throws {
-    defer { liveLine.clear() }
     var reporter = terminal
     if facts.json { reporter.onStatus = { try? printJSON($0) } }
     let run = try Run(.config(config), folder: folder, resultsFrom: others.resultsFrom, reporter)
-    let result = try await untilStopped {
-      try await withDashboard(at: run.settings.coordinator.dashboard, runFolder: folder) {
-        try await run.coordinate(keys: keys) { notifySystemd("READY=1") }
-      }
+    let result = try await withDashboard(of: run, allowsOtherPort: false) {
+      try await run.coordinate(keys: keys) { notifySystemd("READY=1") }
     }
-    try printResult(result, json: facts.json)
+    try facts.show(result.report, or: resultText(result.report))
   }
-}
-
-func printResult(_ result: Run.Result, json: Bool) throws {
-  if json { return try printJSON(result.report) }
-  printFact(result.verdict == nil ? reportText(result.report) : taskText(result.report))
 }

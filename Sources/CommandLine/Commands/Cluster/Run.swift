@@ -62,7 +62,6 @@ struct RunCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    defer { liveLine.clear() }
     let options = inPlaceOfSettings.options
     if config == nil, others.resultsFrom == nil,
       options.teacher.model.isEmpty || options.images.isEmpty
@@ -85,12 +84,10 @@ struct RunCommand: AsyncParsableCommand {
     }
     let workers = workers ?? run.defaultWorkers
     let threads = threads ?? defaultThreads(workers: workers)
-    let result = try await untilStopped {
-      try await withDashboard(
-        at: run.settings.coordinator.dashboard, allowsOtherPort: true, runFolder: folder
-      ) { try await run.start(.processes(workers), threads: threads) }
+    let result = try await withDashboard(of: run, allowsOtherPort: true) {
+      try await run.start(.processes(workers), threads: threads)
     }
-    try printResult(result, json: facts.json)
+    try facts.show(result.report, or: resultText(result.report))
   }
 }
 

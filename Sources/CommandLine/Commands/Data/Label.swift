@@ -81,7 +81,6 @@ struct Label: AsyncParsableCommand {
   }
 
   func run() async throws {
-    defer { liveLine.clear() }
     let logFile = LogFile()
     let labeling = try Labeling(
       task.options, agreement: agreement, recall: recallTargets, folder: folder,
@@ -91,18 +90,12 @@ struct Label: AsyncParsableCommand {
     let workers = workers ?? labeling.run.defaultWorkers
     let summary: LabelSummary
     do {
-      summary = try await untilStopped {
-        try await withDashboard(
-          at: labeling.run.settings.coordinator.dashboard, allowsOtherPort: true,
-          runFolder: labeling.run.folder
-        ) {
-          if !labeling.hasStudent {
-            _ = try await labeling.run.start(
-              .processes(workers), threads: max(1, threads / workers))
-          }
-          return try await labeling.label(
-            on: cluster.map { .cluster(config: $0) } ?? .thisProcess, threads: threads)
+      summary = try await withDashboard(of: labeling.run, allowsOtherPort: true) {
+        if !labeling.hasStudent {
+          _ = try await labeling.run.start(.processes(workers), threads: max(1, threads / workers))
         }
+        return try await labeling.label(
+          on: cluster.map { .cluster(config: $0) } ?? .thisProcess, threads: threads)
       }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")

@@ -56,7 +56,6 @@ struct Predict: AsyncParsableCommand {
   }
 
   func run() async throws {
-    defer { liveLine.clear() }
     var request = PredictionPlan.Request()
     request.task = try ImageTask(
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,

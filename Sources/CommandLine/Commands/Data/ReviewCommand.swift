@@ -40,7 +40,6 @@ struct ReviewCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    defer { liveLine.clear() }
     let session = try ReviewSession(run: folder, terminal)
     let server = try StatusServer(listen, runFolder: folder, source: RunSource(runFolder: folder)) {
       do { return try await session.answer($0, body: $1) } catch ComdError.invalidInput(let reason)
