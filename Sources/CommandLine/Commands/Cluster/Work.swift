@@ -112,13 +112,7 @@ struct Work: AsyncParsableCommand {
   /// Serves the coordinator named in the access file, and restarts when the file's keys change.
   private func work(_ leave: Signal, _ engine: EngineSettings?) async throws -> WorkerEnd {
     while true {
-      let access = try AccessFile(reading: access)
-      let (moves, moved) = AsyncStream.makeStream(of: AccessFile.self)
-      let end = try await whileUnchanged(access, onMove: { moved.yield($0) }) {
-        try await service(access, engine).run(leave: leave, moves: moves) {
-          notifySystemd("READY=1")
-        }
-      }
+      let end = try await serve(AccessFile(reading: access), leave, engine)
       if stay, end == .runOver {
         log("comd: the run is over; waiting for the next one")
         // The finished run's coordinator may still be shutting down.
@@ -130,38 +124,35 @@ struct Work: AsyncParsableCommand {
     }
   }
 
-  /// - Parameter onMove: called when the access file lists new endpoints for the same coordinator.
-  /// - Returns: nil if the keys in the access file changed.
-  private func whileUnchanged(
-    _ first: AccessFile, onMove: @escaping @Sendable (AccessFile) -> Void,
-    _ work: @escaping @Sendable () async throws -> WorkerEnd
-  ) async throws -> WorkerEnd? {
-    let path = access
+  /// Follows the access file if it lists new endpoints for the same coordinator.
+  ///
+  /// - Returns: nil if its keys have changed.
+  private func serve(_ first: AccessFile, _ leave: Signal, _ engine: EngineSettings?) async throws
+    -> WorkerEnd?
+  {
+    var options = WorkerOptions(
+      access: first, folder: folder, threads: threads, pinsThreads: pinsThreads,
+      memoryBytes: memory?.count, cacheBytes: cache?.count, featureBytes: featureCache?.count,
+      ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax, engine: engine)
+    options.sharedFolder = shared
+    let (moves, moved) = AsyncStream.makeStream(of: AccessFile.self)
     // Wait for the worker to stop before its folder is reused.
     return try await race(
-      { try await work() },
+      { [options] in
+        try await WorkerService(options, log: makeLogger("worker"))
+          .run(leave: leave, moves: moves) { notifySystemd("READY=1") }
+      },
       {
         var known = first
         while true {
           try await Task.sleep(for: .seconds(1))
           // An unreadable file is either being written or was removed.
-          guard let new = try? AccessFile(reading: path), new != known else { continue }
+          guard let new = try? AccessFile(reading: access), new != known else { continue }
           (known.control, known.bulk) = (new.control, new.bulk)
           if new != known { return nil }
-          onMove(new)
+          moved.yield(new)
         }
       })
-  }
-
-  private func service(_ access: AccessFile, _ engine: EngineSettings?) -> WorkerService {
-    var options = WorkerOptions(
-      access: access, folder: folder, threads: threads,
-      pinsThreads: pinsThreads, memoryBytes: memory?.count, cacheBytes: cache?.count,
-      featureBytes: featureCache?.count,
-      ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax,
-      engine: engine)
-    options.sharedFolder = shared
-    return WorkerService(options, log: makeLogger("worker"))
   }
 }
 
