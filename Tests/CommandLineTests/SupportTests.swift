@@ -31,6 +31,11 @@ struct SupportTests {
 
   @Test("progress has a bar, a throughput and an ETA when the total is known")
   func progress() {
+    func progressLine(_ phase: String, unit: String, done: Int, total: Int?, after time: Duration)
+      -> String
+    {
+      ProgressUpdate(phase: phase, unit: unit, completed: done, total: total, elapsed: time).text
+    }
     #expect(
       progressLine("answering", unit: "jobs", done: 50, total: 200, after: .seconds(10))
         == "answering  █████░░░░░░░░░░░░░░░  25%  50/200 jobs  5.00 jobs/s  30s left")

@@ -18,10 +18,8 @@ final class LiveLine: Sendable {
   /// How long to wait before an unchanged plain line is repeated.
   private static let sameLineEvery = Duration.seconds(60)
 
-  private let terminal: Terminal
+  private let terminal = Terminal.current()
   private let state = Mutex(State())
-
-  init(terminal: Terminal) { self.terminal = terminal }
 
   /// Shows a text; updates are rate-limited.
   func show(_ text: @autoclosure () -> String) {
@@ -80,4 +78,4 @@ final class LiveLine: Sendable {
 }
 
 /// The progress display of this process.
-let liveLine = LiveLine(terminal: .current())
+let liveLine = LiveLine()

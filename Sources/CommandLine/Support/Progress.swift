@@ -66,9 +66,15 @@ struct PhaseBars {
 }
 
 extension ProgressUpdate {
-  /// The throughput is the mean since the start, and the ETA is derived from it.
+  /// A bar if the total is known, the count, the mean throughput since the start, and the ETA.
   var text: String {
-    progressLine(phase, unit: unit, done: completed, total: total, after: elapsed ?? .zero)
+    let seconds = (elapsed ?? .zero) / .seconds(1)
+    let rate = seconds > 0 ? Double(completed) / seconds : 0
+    let speed = rate > 0 ? "  \(short(rate)) \(unit)/s" : ""
+    guard let total, total > 0 else { return "\(phase)  \(completed) \(unit)\(speed)" }
+    let missing = total - completed
+    let left = rate > 0 && missing > 0 ? "  \(clock(Double(missing) / rate)) left" : ""
+    return progressBar(phase, unit: unit, done: completed, total: total) + speed + left
   }
 }
 
@@ -108,16 +114,4 @@ private func bar(_ share: Double) -> String {
 
 private func progressBar(_ what: String, unit: String, done: Int, total: Int) -> String {
   "\(what)  \(bar(min(1, Double(done) / Double(total))))  \(done)/\(total) \(unit)"
-}
-
-/// One line: a bar if the total is known, the count done, the throughput and the ETA.
-func progressLine(
-  _ what: String, unit: String, done: Int, total: Int?, after elapsed: Duration
-) -> String {
-  let seconds = elapsed / .seconds(1)
-  let rate = seconds > 0 ? Double(done) / seconds : 0
-  let speed = rate > 0 ? "  \(short(rate)) \(unit)/s" : ""
-  guard let total, total > 0 else { return "\(what)  \(done) \(unit)\(speed)" }
-  let left = rate > 0 && done < total ? "  \(clock(Double(total - done) / rate)) left" : ""
-  return progressBar(what, unit: unit, done: done, total: total) + speed + left
 }

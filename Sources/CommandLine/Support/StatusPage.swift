@@ -76,8 +76,6 @@ private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String
   return lines
 }
 
-private func timeOfDay(_ seconds: Double) -> String {
-  let formatter = DateFormatter()
-  formatter.dateFormat = "HH:mm:ss"
-  return formatter.string(from: Date(timeIntervalSince1970: seconds))
+private func timeOfDay(_ seconds: Double) -> Substring {
+  written(Date(timeIntervalSince1970: seconds)).suffix("HH:mm:ss".count)
 }

@@ -34,18 +34,16 @@ struct Replay: AsyncParsableCommand {
 
   /// Replays the run, prints the window, and fails if the replay differs from the run.
   func run() async throws {
-    let asJSON = facts.json
     let run = try RunReplay(runFolder: folder, recipes: recipeTypes)
     let window = try window(of: run)
-    let explain = explain
     let told = try await untilStopped {
       var happenings: [StatusReport.Happening] = []
-      var progress: ProgressMeter?
+      let progress = terminal.progress("replaying", unit: "batches", total: nil)
       let replayed = try run.run(
         until: window.upperBound,
         onHappening: { happening in
           guard happening.at >= window.lowerBound.timeIntervalSince1970 else { return }
-          if asJSON {
+          if facts.json {
             happenings.append(happening)
           } else {
             printFact("\(written(Date(timeIntervalSince1970: happening.at)))  \(happening.what)")
@@ -53,16 +51,14 @@ struct Replay: AsyncParsableCommand {
         },
         onProgress: { done, total in
           try Task.checkCancellation()
-          let shown = progress ?? terminal.progress("replaying", unit: "batches", total: total)
-          progress = shown
-          shown.update(done)
+          progress.update(done, of: total)
         })
       return Told(
         at: written(replayed.time), events: replayed.events, comparisons: replayed.comparisons,
         differs: replayed.difference, happenings: happenings, status: replayed.status,
         explanation: replayed.explain(explain))
     }
-    if asJSON { try printJSON(told) } else { tell(told) }
+    if facts.json { try printJSON(told) } else { tell(told) }
     if let differs = told.differs { throw ComdError.failed(differs) }
   }
 

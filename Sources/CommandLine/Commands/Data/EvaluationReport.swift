@@ -161,8 +161,11 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
   guard let first = rows.first else { return nil }
   let lines = rows.filter { $0.model != first.model }.compactMap { row -> [String]? in
     guard let base = rows.first(where: { $0.model == first.model && $0.source == row.source }),
-      let (mean, margin) = pairedGain(base.tally.credits, row.tally.credits)
+      let difference = pairedDifference(base.tally.credits, row.tally.credits)
     else { return nil }
+    // Equal credits do not make the margin 0: it is at least that of Tango's score interval.
+    let items = Double(zip(base.tally.credits, row.tally.credits).count { $0 != nil && $1 != nil })
+    let (mean, margin) = (difference.mean, max(difference.margin, 3.8415 / (items + 3.8415)))
     let verdict = abs(mean) > margin ? (mean > 0 ? "better" : "worse") : "no clear difference"
     return [
       label(row), String(format: "%+.1f ± %.1f %%", 100 * mean, 100 * margin), verdict,
@@ -170,16 +173,6 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
   }
   return lines.isEmpty
     ? nil : textTable(["against \(first.model)", "difference", "at 95 %"], lines)
-}
-
-/// As `pairedDifference`, but items without a difference do not make the margin 0: it is at least
-/// that of Tango's score interval for them.
-private func pairedGain(_ first: [Double?], _ second: [Double?]) -> (mean: Double, margin: Double)?
-{
-  let items = Double(zip(first, second).count { $0 != nil && $1 != nil })
-  return pairedDifference(first, second).map {
-    ($0.mean, max($0.margin, 3.8415 / (items + 3.8415)))
-  }
 }
 
 private func unreadableText(_ row: ScoredAnswers, _ items: [EvaluationItem]) -> String? {
@@ -197,7 +190,4 @@ func quoted(_ reply: String) -> String {
   reply.count <= 160 ? reply.debugDescription : String(reply.prefix(160)).debugDescription + " …"
 }
 
-private func indented(_ text: String) -> String {
-  text.split(separator: "\n", omittingEmptySubsequences: false).map { "  " + $0 }
-    .joined(separator: "\n")
-}
+private func indented(_ text: String) -> String { "  " + text.replacing("\n", with: "\n  ") }

@@ -9,12 +9,7 @@ struct Assemble: ParsableCommand {
     case linear
     case mlp2xGELU = "mlp2x_gelu"
 
-    var kind: ProjectorKind {
-      switch self {
-      case .linear: .linear
-      case .mlp2xGELU: .mlp(.gelu)
-      }
-    }
+    var kind: ProjectorKind { self == .linear ? .linear : .mlp(.gelu) }
   }
 
   static let configuration = CommandConfiguration(
