@@ -1,4 +1,5 @@
 import BlobStore
+import ChatTemplates
 import Comd
 import CommandLineTool
 import Domain
@@ -8,6 +9,9 @@ import Kernels
 import Transformer
 
 extension ComputeOptions {
+  /// In benchmarks and parity checks, auto means f32.
+  var precision: Precision { options.precision ?? .f32 }
+
   /// For work that cannot be done in int8.
   func compute() throws -> Compute {
     _ = try matmulFormat
@@ -42,6 +46,11 @@ func modelImage(_ file: String, for model: Model) throws -> (
   let digest = Digest(hashing: bytes)
   let pixels = try processor.pixelValues(bytes, name: file)
   return (digest, ModelImage(pixels, key: digest.hex))
+}
+
+/// The chat template with this name, or the model's own if the name is nil.
+func chatTemplate(named name: String?, for model: Model, at path: String) throws -> ChatTemplate {
+  try ChatTemplate(named: name, model.tokenizer, model.config, of: path)
 }
 
 /// The tokenizer of a model; throws if it has none.

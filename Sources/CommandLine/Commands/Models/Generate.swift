@@ -1,7 +1,7 @@
 import ArgumentParser
 import BlobStore
 import ChatTemplates
-import Comd
+package import Comd
 import Domain
 import Formats
 import Foundation
@@ -70,7 +70,8 @@ struct Generate: AsyncParsableCommand {
       sampling: Sampling(temperature: temperature, topP: topP, maxTokens: maxTokens, seed: seed),
       form: form)
     if !raw {
-      let template = try chatTemplate(named: conversation, for: backend.model, at: model.model)
+      let template = try ChatTemplate(
+        named: conversation, backend.model.tokenizer, backend.model.config, of: model.model)
       request.prompt = template.prompt([.user(prompt, images: images.map(\.digest))])
       request.sampling.stops = template.stops.filter { tokenizer.specialToken($0) != nil }
     }
@@ -130,3 +131,11 @@ struct Generate: AsyncParsableCommand {
     var stop: String
   }
 }
+
+package func missingSpecialToken(_ name: String) -> ComdError {
+  .invalidInput("--chat-template: the model's vocabulary has no \(name); choose another template")
+}
+
+package let missingVision = ComdError.invalidInput(
+  "--image: this model does not support images; a GGUF file needs the mmproj.gguf that "
+    + "`comd model convert` wrote with it")

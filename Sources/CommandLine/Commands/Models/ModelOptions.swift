@@ -1,5 +1,5 @@
 public import ArgumentParser
-import Comd
+package import Comd
 package import Domain
 import Executors
 import Foundation
@@ -18,14 +18,11 @@ package struct ComputeOptions: ParsableArguments {
       valueName: "precision"))
   var requested = RequestedPrecision()
 
-  /// For benchmarks and parity checks, where auto means f32.
-  package var precision: Precision { requested.precision ?? .f32 }
-
   package init() {}
 
   package func validate() throws { try require("--threads", threads, in: 1...256) }
 
-  var options: InferenceOptions {
+  package var options: InferenceOptions {
     var options = InferenceOptions(threads: threads, precision: requested.precision)
     options.pinsThreads = pinsThreads
     return options

@@ -7,6 +7,7 @@ import Domain
 import Foundation
 import Inference
 import Tasks
+import Transformer
 
 struct Serve: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -92,9 +93,10 @@ struct Serve: AsyncParsableCommand {
     let task = predictor.map { ServedTask($0, isStrict: chat == nil || $0.hasFallback) }
     let server: ChatServer
     if let chat {
+      let template = try ChatTemplate(
+        named: conversation, chat.model.tokenizer, chat.model.config, of: model)
       server = try ChatServer(
-        chat, template: chatTemplate(named: conversation, for: chat.model, at: model), name: name,
-        host: address, port: port, task: task)
+        chat, template: template, name: name, host: address, port: port, task: task)
     } else if let task {
       server = ChatServer(task, name: name, host: address, port: port)
     } else {
