@@ -1,6 +1,5 @@
 import BlobStore
 import Domain
-import Executors
 public import Foundation
 import Tasks
 

@@ -1,7 +1,6 @@
 import CoordinatorRuntime
 import Domain
 import Foundation
-import Kernels
 import Locations
 import RecipeFiles
 import Settings

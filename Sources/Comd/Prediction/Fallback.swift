@@ -1,16 +1,13 @@
-import ChatTemplates
 import CoordinatorRuntime
 import Distillation
 import Domain
 import Endpoints
 import Executors
 import Foundation
-import Inference
 import Kernels
 import Settings
 import Store
 public import Tasks
-import Transformer
 
 /// A teacher that answers where a student is unsure.
 public struct Fallback: Hashable, Sendable {

@@ -1,5 +1,4 @@
 import Domain
-import Executors
 import Formats
 import Foundation
 import JSON

@@ -2,7 +2,6 @@ import ChatTemplates
 import CoordinatorRuntime
 import Distillation
 package import Domain
-import Endpoints
 import Executors
 import Formats
 import Foundation

@@ -1,5 +1,4 @@
 import CoordinatorRuntime
-import Distillation
 import Domain
 import Foundation
 import Store

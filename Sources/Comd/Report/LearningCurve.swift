@@ -1,6 +1,5 @@
 import CoordinatorRuntime
 import Evaluation
-import Foundation
 import Store
 
 /// Agreement on the validation set against the number of answers so far.

@@ -2,7 +2,6 @@ import CoordinatorRuntime
 import Domain
 import Foundation
 package import Store
-import Tasks
 
 /// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
 /// and instructions for reproducing the run.

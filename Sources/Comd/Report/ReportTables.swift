@@ -1,9 +1,7 @@
-import CoordinatorRuntime
 import Domain
 import Evaluation
 import Foundation
 package import Store
-import Tasks
 
 /// The tables of a run, as text.
 package func reportText(_ report: RunReport) -> String {

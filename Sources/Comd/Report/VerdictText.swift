@@ -1,5 +1,4 @@
 import CoordinatorCore
-import Domain
 import Foundation
 import Locations
 import Settings

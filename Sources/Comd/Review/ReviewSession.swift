@@ -4,10 +4,8 @@ import Datasets
 import Domain
 import Executors
 package import Foundation
-import Kernels
 import Locations
 import RecipeFiles
-import Settings
 import Store
 import Tasks
 

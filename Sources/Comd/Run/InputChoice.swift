@@ -2,11 +2,9 @@ import BlobStore
 import ChatTemplates
 import CoordinatorCore
 import Datasets
-import Distillation
 import Domain
 import Formats
 import Foundation
-import Kernels
 import PromptEncoding
 import RecipeFiles
 import Settings

@@ -1,10 +1,7 @@
-import ChatTemplates
 import CoordinatorCore
 import CoordinatorRuntime
 import Distillation
 import Domain
-import Endpoints
-import Executors
 import Foundation
 import Inference
 import RecipeFiles

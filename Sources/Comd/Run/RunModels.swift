@@ -1,5 +1,4 @@
 import ChatTemplates
-import CoordinatorCore
 import Domain
 import Formats
 import Foundation
@@ -7,7 +6,6 @@ import Hub
 import RecipeFiles
 package import Settings
 import Store
-import Tasks
 import Transformer
 
 extension ClusterSettings {

@@ -1,4 +1,3 @@
-import Comd
 import Foundation
 
 /// The capabilities of this process's terminal.

@@ -1,8 +1,5 @@
 import ArgumentParser
 import Comd
-import CoordinatorCore
-import Settings
-import Store
 
 struct Coordinate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

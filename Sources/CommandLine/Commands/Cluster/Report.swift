@@ -1,7 +1,6 @@
 import ArgumentParser
 import Comd
 import CoordinatorRuntime
-import Domain
 import Foundation
 import Store
 

@@ -1,9 +1,6 @@
 import ArgumentParser
 import Comd
 import Executors
-import Foundation
-import Settings
-import Store
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,7 +1,6 @@
 public import ArgumentParser
 import Comd
 import Distillation
-import Domain
 public import Settings
 public import Tasks
 

@@ -1,6 +1,4 @@
 import ArgumentParser
-import Comd
-import CoordinatorCore
 import CoordinatorRuntime
 
 struct Status: AsyncParsableCommand {

@@ -1,5 +1,4 @@
 import ArgumentParser
-import BlobStore
 import Comd
 import CoordinatorRuntime
 import Distillation

@@ -2,7 +2,6 @@ import Comd
 import CoordinatorCore
 import CoordinatorRuntime
 import Distillation
-import Foundation
 import WorkerRuntime
 
 extension DataCheck {

@@ -1,11 +1,9 @@
 import ArgumentParser
 import Comd
-import CoordinatorRuntime
 import Datasets
 import Domain
 import Evaluation
 import Foundation
-import Settings
 
 struct Evaluate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

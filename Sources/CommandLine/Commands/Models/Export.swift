@@ -1,10 +1,8 @@
 import ArgumentParser
 import BlobStore
-import ChatTemplates
 import Comd
 import CoordinatorRuntime
 import Domain
-import Formats
 import Foundation
 import Store
 import Transformer

@@ -8,7 +8,6 @@ import Foundation
 import Inference
 import JSON
 import Logging
-import ModelTypes
 import PromptEncoding
 import Schemas
 import Transformer

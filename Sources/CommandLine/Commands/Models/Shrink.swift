@@ -1,6 +1,5 @@
 import ArgumentParser
 import Comd
-import Formats
 import Transformer
 
 struct Shrink: ParsableCommand {

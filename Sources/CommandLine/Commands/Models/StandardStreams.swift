@@ -1,7 +1,6 @@
 import BlobStore
 import Comd
 import Domain
-import Executors
 import Foundation
 import JSON
 import Tasks
