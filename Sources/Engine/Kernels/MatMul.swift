@@ -67,6 +67,8 @@ public struct PackedMatrix: Sendable {
   let panels: FloatBuffer
 
   public var isQuantized: Bool { codes != nil || isW8A8 }
+  /// What its quantized blocks are multiplied with; nil if it has none.
+  public var activations: QuantizedLayout.Activations? { codes?.activations }
 
   /// Memory taken, in bytes.
   public var bytes: Int { 4 * panels.count }
