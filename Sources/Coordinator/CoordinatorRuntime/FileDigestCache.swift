@@ -240,7 +240,7 @@ package final class FileDigestCache: Sendable {
       let folders = images.keys.sorted().prefix(100).lazy.compactMap { name -> Substring? in
         let file = name.text
         let parts = file.split(separator: "/")
-        return (1...parts.count).map { parts.suffix($0).joined(separator: "/") }
+        return parts.indices.map { parts.suffix($0 + 1).joined(separator: "/") }
           .first { (try? FileStatus(folder + "/" + $0)) != nil }
           .map { file.dropLast($0.count) }
       }

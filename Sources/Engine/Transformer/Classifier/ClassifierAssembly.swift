@@ -23,7 +23,7 @@ extension ClassifierConfig {
     }
     let (depth, patch) = (encoder.layerCount, encoder.patchSize)
     let (side, layers) = (side ?? min(224, encoder.imageSize), layers ?? depth)
-    guard (patch...min(4_096, 64 * patch)).contains(side), (1...depth).contains(layers) else {
+    guard side >= patch, side <= min(4_096, 64 * patch), (1...depth).contains(layers) else {
       throw failure(
         "\(side) pixels and \(layers) layers",
         expected: "\(patch) to \(64 * patch) pixels and at most \(depth) layers")
