@@ -306,7 +306,10 @@ private struct SchemaReader {
       return try object(&keywords, depth: depth)
     case "integer", "number":
       _ = keywords.take("format")
-      checks += try keywords.bounds("multipleOf", "").map { .multiple(of: $0.value) }
+      for factor in try keywords.bounds("multipleOf", "") {
+        guard factor.value > 0 else { throw keywords.problem("multipleOf", "must be above 0") }
+        checks.append(.multiple(of: factor.value))
+      }
       let range = try NumberRange(
         decimals: type == "number" ? 6 : 0, lower: keywords.bounds("minimum", "exclusiveMinimum"),
         upper: keywords.bounds("maximum", "exclusiveMaximum"))
@@ -323,6 +326,9 @@ private struct SchemaReader {
       let count = try keywords.counts("Items")
       let rest = keywords.take("items") ?? .bool(first.isEmpty)
       guard rest != .bool(false) else {
+        guard count.contains(first.count) else {
+          throw keywords.problem(name, "has \(first.count) items, against minItems or maxItems")
+        }
         if first.isEmpty { return .array(.boolean, count: 0...0) }
         if Set(first).count > 1 { checks.append(.prefix(first)) }
         return .array(
