@@ -10,13 +10,14 @@ func summary(of report: RunReport) -> [String] {
 }
 
 private func work(_ report: RunReport) -> String? {
-  let fineTunings = report.iterations.compactMap(\.fineTuning).filter {
+  let iterations = report.iterations.filter {
     // An external trainer does not report its steps.
-    $0.steps > 0 || $0.weightsSha256 != nil
+    $0.fineTuning?.steps ?? 0 > 0 || $0.fineTuning?.weightsSha256 != nil
   }
+  let fineTunings = iterations.compactMap(\.fineTuning)
   if fineTunings.isEmpty { return nil }
   // An iteration may train on earlier instructions again; its pool has only the new ones.
-  let questions = zip(report.iterations, fineTunings).reduce(0) {
+  let questions = zip(iterations, fineTunings).reduce(0) {
     $0 + min($1.0.pools?.tuning ?? .max, $1.1.instructions)
   }
   let new = questions - fineTunings[0].instructions

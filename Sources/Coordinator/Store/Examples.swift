@@ -175,8 +175,8 @@ extension Database {
     let written = try rows(
       """
       SELECT p.source, i.text, i.id FROM proposals p JOIN instructions i ON i.id = p.instruction
-      WHERE p.iteration = ? AND p.source IN (\(ids))
-      """, [choice.iteration]
+      WHERE p.iteration = ? AND p.outcome = ? AND p.source IN (\(ids))
+      """, [choice.iteration, ProposalCode.admitted]
     ) { (source: try $0.ordinal(0), text: try $0.text(1), id: try $0.ordinal(2)) }
     for place in examples.indices {
       let id = examples[place].id
