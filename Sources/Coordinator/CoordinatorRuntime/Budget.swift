@@ -57,13 +57,14 @@ package struct Budget: Sendable {
   }
 
   /// - Throws: `KeyError` if the URL or the API key cannot be read.
-  package func client(of endpoint: EndpointSettings, onNotice: @escaping @Sendable (String) -> Void)
-    throws -> ChatClient
-  {
+  package func client(
+    of endpoint: EndpointSettings, as role: ModelRole = .teacher,
+    onNotice: @escaping @Sendable (String) -> Void
+  ) throws -> ChatClient {
     let (url, key) = try endpoint.readCredentials()
     var address = ChatEndpoint(url: url, model: endpoint.model, key: key, options: endpoint.options)
     address.imageSide = endpoint.imageSide ?? .max
-    let total = try ledger.totals()[.teacher] ?? Ledger.Total()
+    let total = try ledger.totals()[role] ?? Ledger.Total()
     var options = ChatClient.Options()
     (options.requestsMax, options.onNotice) = (endpoint.requestsMax, onNotice)
     (options.stopsEarly, options.hasAnswered) = (true, total.answers > 0)
