@@ -6,11 +6,7 @@ struct RevokedWorkers: Sendable {
 
   func names() throws -> Set<String> { try store.value(revokedWorkersFact) ?? [] }
 
-  func add(_ worker: String) throws { try write(names().union([worker])) }
+  func add(_ worker: String) throws { try store.setRevoked(worker, true) }
 
-  func remove(_ worker: String) throws { try write(names().subtracting([worker])) }
-
-  private func write(_ names: Set<String>) throws {
-    try store.setValue(revokedWorkersFact, names.sorted())
-  }
+  func remove(_ worker: String) throws { try store.setRevoked(worker, false) }
 }

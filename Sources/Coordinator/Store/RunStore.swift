@@ -203,6 +203,18 @@ public final class RunStore: Sendable {
     try setFact(key, String(decoding: JSONEncoder().encode(value), as: UTF8.self))
   }
 
+  /// Changes the list in one statement, because commits add faulty workers to it meanwhile.
+  public func setRevoked(_ worker: String, _ isRevoked: Bool) throws(StoreError) {
+    _ = try write { db in
+      try db.run(
+        """
+        INSERT OR REPLACE INTO facts SELECT ?1, json_group_array(name) FROM (
+          SELECT n.value AS name FROM facts f, json_each(f.value) n WHERE f.key = ?1 AND name <> ?2
+          UNION SELECT ?2 WHERE ?3)
+        """, [revokedWorkersFact, worker, isRevoked])
+    }
+  }
+
   /// Decodes a large JSON value from the blob whose digest the fact holds.
   public func largeValue<Value: Decodable>(_ key: String) throws -> Value? {
     guard let blob = try fact(key).flatMap({ Digest(hex: $0) }) else { return nil }
