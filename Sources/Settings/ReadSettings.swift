@@ -59,7 +59,8 @@ func readConfig(_ file: String) throws(SettingsError) -> String {
 /// Whether the values and their bytes fit in `left`. YAML aliases can double them with each line.
 private func fits(_ node: Node, in left: inout Int) -> Bool {
   left -= 1 + (node.scalar?.string.utf8.count ?? 0)
-  let children = node.mapping?.flatMap { [$0.key, $0.value] } ?? node.sequence.map(Array.init) ?? []
+  let children =
+    node.mapping?.flatMap { [$0.key, $0.value] } ?? node.sequence.map(Array.init) ?? []
   return left >= 0 && children.allSatisfy { fits($0, in: &left) }
 }
 

@@ -46,7 +46,8 @@ struct ProblemTests {
   @Test("aliases that double the size with each line are refused")
   func aliases() {
     let doubling = (1...40).map { "a\($0): &a\($0) [*a\($0 - 1), *a\($0 - 1)]" }
-    let body = "{ a0: &a0 \(String(repeating: "x", count: 99)), \(doubling.joined(separator: ", ")) }"
+    let body =
+      "{ a0: &a0 \(String(repeating: "x", count: 99)), \(doubling.joined(separator: ", ")) }"
     let teacher = "{ endpoint: 'http://h/v1', model: m, extra_body: \(body) }"
     let found = problems(least.replacing("{ path: t }", with: teacher))
     #expect(found.map(\.kind) == [.syntax("its aliases expand to more than 1048576 bytes")])

@@ -36,7 +36,9 @@ struct ModelServices: Sendable {
         !services.contains(where: { $0.model == endpoint.digest })
       else { continue }
       do {
-        let client = try budget.client(of: endpoint, as: role) { log.warning("\(role.rawValue): \($0)") }
+        let client = try budget.client(of: endpoint, as: role) {
+          log.warning("\(role.rawValue): \($0)")
+        }
         let backends = ModelRole.allCases.reduce(into: [:]) {
           $0[$1] = budget.backend(client, as: $1)
         }

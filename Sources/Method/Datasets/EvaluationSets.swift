@@ -149,7 +149,8 @@ public func readLLaVATest(at path: String) throws(DataProblem) -> EvaluationSet 
         name: name, image: try record.image(in: ["image"]),
         question: questionText(try record.text("text")),
         expected: .like(reference), categories: [columns[category] ?? category])
-    }, notes: ["ROUGE-L against GPT-4's answers is not comparable with published scores by a judge"])
+    }, notes: ["ROUGE-L against GPT-4's answers is not comparable with published scores by a judge"]
+  )
 }
 
 /// Converts each record to an item, skipping those that map to nil; throws at the first problem.

@@ -37,7 +37,8 @@ public struct Tally: Sendable {
     var strict: [Double] = []
     for (place, (item, reply)) in zip(items, replies).enumerated() {
       let matched = matchedGrade(reply ?? "", item.expected)
-      let found = matched.flatMap { $0 == .unreadable ? nil : $0 } ?? grade(reply ?? "", for: item.expected)
+      let found =
+        matched.flatMap { $0 == .unreadable ? nil : $0 } ?? grade(reply ?? "", for: item.expected)
       let credit = if reply != nil, case .credit(let value) = found { value } else { 0.0 }
       if found == .unreadable { unreadable.append(place) }
       let isRecovered = matched == .unreadable && found != .unreadable

@@ -15,6 +15,17 @@ struct ReportCountingTests {
     store.close()
   }
 
+  @Test("keep the revoked workers, each once")
+  func revoked() throws {
+    try withStore { store in
+      for (name, isRevoked) in [("x", false), ("b", true), ("a", true), ("a", true), ("c", true)] {
+        try store.setRevoked(name, isRevoked)
+      }
+      try store.setRevoked("b", false)
+      #expect(try store.value(revokedWorkersFact) == ["a", "c"])
+    }
+  }
+
   @Test(
     "count each attempt's cost once, by phase and model, with the workers' connected time")
   func costs() throws {
@@ -149,6 +160,8 @@ struct ReportCountingTests {
         .stepCommitted(training, step: 2, totals(1, attempt: 3)), .trainingFinished(export),
         .evaluated(score),
       ])
+      // The instruction that a rejected one resembles was not written from its source.
+      #expect(try store.examples(.init(iteration: 1)).examples.map(\.writtenIds) == [[5], [], []])
       let facts = try store.report(run: "", sets: ["shapes"])
       #expect(facts.pretraining == nil)
       let iteration = try #require(facts.iterations.first)

@@ -64,7 +64,8 @@ extension GGUFFile {
       layerCount: layers, headCount: heads, keyValueHeadCount: keyValueHeads, headSize: headSize,
       contextLength: try integer("\(name).context_length", in: sizes),
       normEpsilon: try float("\(name).attention.layer_norm_rms_epsilon", default: nil, in: 0...1),
-      ropeBase: try float("\(name).rope.freq_base", default: architecture.gguf.ropeBase, in: SizeLimits.ropeBase),
+      ropeBase: try float(
+        "\(name).rope.freq_base", default: architecture.gguf.ropeBase, in: SizeLimits.ropeBase),
       ropeScaling: try ropeScaling(name, headSize: headSize),
       queryKeyValueBias: tensors.contains("blk.0.attn_q.bias"),
       attentionOutputBias: tensors.contains("blk.0.attn_output.bias"),
