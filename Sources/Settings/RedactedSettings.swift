@@ -124,12 +124,13 @@ extension ClusterSettings {
   }
 }
 
-  private var timingText: String {
-    mapping([
-      ("heartbeat", timing.heartbeatEvery.written), ("suspect_after", timing.suspectAfter.written),
-      ("gone_after", timing.goneAfter.written), ("lease", timing.leaseDuration.written),
-      ("first_step", timing.firstStepPatience.written),
-    ])
+extension Timing {
+  var members: Members {
+    [
+      ("heartbeat", heartbeatEvery.written), ("suspect_after", suspectAfter.written),
+      ("gone_after", goneAfter.written), ("lease", leaseDuration.written),
+      ("first_step", firstStepPatience.written),
+    ]
   }
 }
 

@@ -174,11 +174,7 @@ extension ClusterSettings {
     # lease: a job is reassigned unless its worker renews the lease within this time.
     # first_step: the timeout of the first step of a training run.
     timing:
-      heartbeat: \(timing.heartbeatEvery.written)
-      suspect_after: \(timing.suspectAfter.written)
-      gone_after: \(timing.goneAfter.written)
-      lease: \(timing.leaseDuration.written)
-      first_step: \(timing.firstStepPatience.written)
+    \(block(timing.members))
 
     # Benchmarks, evaluated after projector pretraining and after every iteration.
     # name: \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")) (a VLMEvalKit .tsv)
