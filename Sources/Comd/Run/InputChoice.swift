@@ -33,7 +33,12 @@ extension Run {
       defer { stored.close() }
       (examples, withMargins) = try await choice.examples(from: stored)
     }
+    let start = ContinuousClock.now
     let trial = try choice.trial(on: examples, withMargins: withMargins, stored.split)
+    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
+    let rate = operationsPerSecond(task.studentPrecision ?? settings.models.student.precision)
+    let slowdown =
+      trial.operations > 0 ? max(1, (.now - start) / .seconds(trial.operations / rate)) : 1
     var run = self
     run.resultsFrom = nil
     let resolution =
@@ -47,7 +52,7 @@ extension Run {
     let seconds = try studentSeconds(run.settings, stored.split, like: examples.map(\.shape))
     reporter.info(
       "the student gets --resolution \(resolution); training and validating it takes up to roughly "
-        + "\(clock(seconds)) on this machine")
+        + "\(clock(slowdown * seconds)) on this machine")
     return run
   }
 }

@@ -64,6 +64,11 @@ public struct InputTrial: Codable, Equatable, Sendable {
 
   public init() {}
 
+  /// The FLOPs of all forward passes in `inputs` and `trimming`.
+  public var operations: Double {
+    (inputs + (trimming ?? [])).reduce(0) { $0 + 1e9 * $1.gigaflops * Double($1.losses.count) }
+  }
+
   /// Only if it helps: other programs do not trim, and a position or a size may be the question.
   public var needsTrimming: Bool {
     guard let plain = trimming?.first, let trimmed = trimming?.last else { return false }
