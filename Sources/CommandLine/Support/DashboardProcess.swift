@@ -6,7 +6,7 @@ import Settings
 import Locks
 
 /// Like `untilStopped`, while a separate process serves the run's dashboard, so that no request,
-/// however large or malicious, can disturb the run. If it cannot start, the run goes on without it.
+/// however large or malicious, can disturb the run. The run continues if that cannot start.
 ///
 /// - Parameter allowsOtherPort: whether a port that is in use is replaced by a free one.
 func withDashboard<Result: Sendable>(
