@@ -33,12 +33,11 @@ extension Run {
       defer { stored.close() }
       (examples, withMargins) = try await choice.examples(from: stored)
     }
-    let start = ContinuousClock.now
-    let trial = try choice.trial(on: examples, withMargins: withMargins, stored.split)
+    var trial = try choice.trial(on: examples, withMargins: withMargins, stored.split)
     // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
     let rate = operationsPerSecond(task.studentPrecision ?? settings.models.student.precision)
-    let slowdown =
-      trial.operations > 0 ? max(1, (.now - start) / .seconds(trial.operations / rate)) : 1
+    let slowdown = trial.slowdown(from: rate)
+    trial.shrinking?.seconds *= slowdown
     var run = self
     run.resultsFrom = nil
     let resolution =
@@ -272,6 +271,7 @@ private struct InputChoice: Sendable {
     let shown = TaskSettings.Resolution.pixels(halves ? side / 2 : side, trims: trims, pads: pads)
     let name = "--resolution \(shown)"
     let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
+    let start = ContinuousClock.now
     let losses = try examples.enumerated().map { number, example in
       try Task.checkCancellation()
       progress.update(number)
@@ -299,6 +299,7 @@ private struct InputChoice: Sendable {
       side: side, pads: pads,
       gigaflops: gigaflops(of: ModelOutline(outline.config, processor), examples), losses: losses)
     if trims { input.trims = true }
+    input.seconds = (.now - start) / .seconds(1)
     reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
     return input
   }

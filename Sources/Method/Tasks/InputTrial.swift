@@ -16,6 +16,8 @@ public struct InputTrial: Codable, Equatable, Sendable {
     public var gigaflops: Double
     /// For each image, the cross-entropy of the teacher's whole answer, in nats.
     public var losses: [Double]
+    /// The time of all its forward passes.
+    public var seconds: Double?
 
     public init(side: Int, pads: Bool, gigaflops: Double, losses: [Double]) {
       (self.side, self.pads, self.gigaflops, self.losses) = (side, pads, gigaflops, losses)
@@ -64,9 +66,11 @@ public struct InputTrial: Codable, Equatable, Sendable {
 
   public init() {}
 
-  /// The FLOPs of all forward passes in `inputs` and `trimming`.
-  public var operations: Double {
-    (inputs + (trimming ?? [])).reduce(0) { $0 + 1e9 * $1.gigaflops * Double($1.losses.count) }
+  /// How many times longer the trial took than `rate`, in FLOP/s, predicts; at least 1.
+  public func slowdown(from rate: Double) -> Double {
+    let all = inputs + (trimming ?? [])
+    let predicted = all.reduce(0) { $0 + 1e9 * $1.gigaflops * Double($1.losses.count) } / rate
+    return predicted > 0 ? max(1, all.compactMap(\.seconds).reduce(0, +) / predicted) : 1
   }
 
   /// Only if it helps: other programs do not trim, and a position or a size may be the question.
