@@ -25,7 +25,8 @@ extension Run {
 extension TaskPreview {
   /// Calls `body` with the teacher, which is loaded into this process unless it is an endpoint.
   ///
-  /// - Returns: also the requests that were not in the ledger, and the time for them.
+  /// - Returns: also the requests of `body` that were not in the ledger, and the time for them.
+  ///   Calibration happens only once, so it says nothing about the time of an answer.
   func asking<Value: Sendable>(
     _ settings: ClusterSettings, _ reporter: Reporter,
     _ body: @escaping @Sendable (TaskModel) async throws -> Value
@@ -42,17 +43,15 @@ extension TaskPreview {
     let model = TaskModel(
       task.definition, task.definition.prompt(in: local.chatTemplate, local.precision),
       identity: teacher, on: backend, calibrates: task.calibrates, reporter)
-    let start = ContinuousClock.now
-    @Sendable func ask() async throws -> Value {
+    @Sendable func ask() async throws -> (value: Value, requests: Int, seconds: Double) {
       try await model.prepare()
-      return try await body(model)
+      let (before, start) = (await backend.misses, ContinuousClock.now)
+      let value = try await body(model)
+      return (value, await backend.misses - before, (.now - start) / .seconds(1))
     }
     // Without requests, the endpoint need not be up.
-    let value =
-      if let client, task.maxTeacherRequests != 0 {
-        try await backend.watching(client, reporter, ask)
-      } else { try await ask() }
-    return (value, await backend.misses, (.now - start) / .seconds(1))
+    guard let client, task.maxTeacherRequests != 0 else { return try await ask() }
+    return try await backend.watching(client, reporter, ask)
   }
 }
 
