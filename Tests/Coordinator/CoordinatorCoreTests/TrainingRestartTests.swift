@@ -174,4 +174,13 @@ struct QuorumTests {
     #expect(patience.limit(ranksMax: 8, timeouts: 1) == .seconds(64))
     #expect(patience.expected(ranksMax: 2) == .seconds(4))
   }
+
+  @Test("forecasts from the new pace four steps after it has changed, but not from one slow step")
+  func pace() {
+    var patience = StepTimeoutEstimator(first: .seconds(100), least: .seconds(1))
+    for seconds in Array(repeating: 120, count: 40) + [40, 40, 40, 40, 500] {
+      patience.took(.seconds(seconds), ranksMax: 1)
+    }
+    #expect(patience.expected(ranksMax: 1) == .seconds(40))
+  }
 }

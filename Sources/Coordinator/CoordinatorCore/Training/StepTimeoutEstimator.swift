@@ -27,8 +27,10 @@ struct StepTimeoutEstimator: Sendable {
     return max(least, usual * (2 * max(1, ranksMax))) * doubling
   }
 
-  /// The median time for a step with this load; nil before the first step.
+  /// The median time of the last seven steps, for this load; nil before the first step.
+  ///
+  /// The window is short because steps become much faster once the images' features are cached.
   func expected(ranksMax: Int) -> Duration? {
-    perRank.isEmpty ? nil : median(perRank) * max(1, ranksMax)
+    perRank.isEmpty ? nil : median(Array(perRank.suffix(7))) * max(1, ranksMax)
   }
 }
