@@ -431,7 +431,7 @@ let package = Package(
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
         "Shapes", "Datasets", "HTTPClient", "Tasks",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", "ModelTools",
-        arguments,
+        arguments, logging,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),

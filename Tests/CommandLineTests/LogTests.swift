@@ -1,5 +1,6 @@
 import ClusterFixtures
 import Foundation
+import Logging
 import Testing
 
 @testable import Comd
@@ -48,5 +49,24 @@ struct LogTests {
     let object = try read(line)
     #expect(!line.contains("\n") && object.message == "a \"b\"\nc")
     #expect(object.level == "warning" && object.metadata == ["fromWhom": "w1"])
+  }
+}
+
+@Suite("The log file of a run")
+struct LogFileTests {
+  @Test("keeps the latest lines in two files of bounded size")
+  func rotation() throws {
+    let cluster = try TinyCluster()
+    defer { cluster.remove() }
+    try Data().write(to: URL(filePath: cluster.folder + "/run.sqlite"))
+    let log = LogFile(bytesMax: 1_000)
+    log.begin(in: cluster.folder)
+    for number in 0..<200 { log.append("\(number)", .info) }
+    let texts = try [".1", ""].map {
+      try String(contentsOfFile: cluster.folder + "/coordinator.log" + $0, encoding: .utf8)
+    }
+    #expect(texts[0].count >= 1_000 && texts.allSatisfy { $0.count < 1_050 })
+    let numbers = texts.joined().split(separator: "\n").map { Int($0.split(separator: " ")[2]) }
+    #expect(numbers == Array(200 - numbers.count..<200))
   }
 }

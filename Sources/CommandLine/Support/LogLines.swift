@@ -39,8 +39,13 @@ func makeLogger(_ label: String, file: LogFile? = nil, isVerbose: Bool = true) -
 }
 
 /// `coordinator.log` in a run's folder. Write errors are ignored.
+///
+/// Workers can cause any number of lines, so a log of `bytesMax` replaces `coordinator.log.1`.
 final class LogFile: Sendable {
   private let state = Mutex<(runFolder: String?, file: FileHandle?)>((nil, nil))
+  private let bytesMax: UInt64
+
+  init(bytesMax: UInt64 = 64 << 20) { self.bytesMax = bytesMax }
 
   /// The file is created once the folder is a run's: until then, it may be refused.
   func begin(in runFolder: String) { state.withLock { $0.runFolder = runFolder } }
@@ -48,10 +53,14 @@ final class LogFile: Sendable {
   func append(_ message: String, _ level: Logger.Level) {
     let line = "\(Date.now.formatted(.iso8601)) \(level) \(message)".printableLine + "\n"
     state.withLock { state in
-      if state.file == nil, let folder = state.runFolder,
-        FileManager.default.fileExists(atPath: folder + "/run.sqlite")
-      {
-        state.file = try? openToAppend(folder + "/coordinator.log", mode: 0o600)
+      guard let folder = state.runFolder else { return }
+      let path = folder + "/coordinator.log"
+      if let bytes = try? state.file?.offset(), bytes >= bytesMax {
+        _ = rename(path, path + ".1")
+        state.file = nil
+      }
+      if state.file == nil, FileManager.default.fileExists(atPath: folder + "/run.sqlite") {
+        state.file = try? openToAppend(path, mode: 0o600)
       }
       try? state.file?.write(contentsOf: Data(line.utf8))
     }

@@ -51,6 +51,7 @@ extension RunStore {
 let runFileNames = [
   "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
   "report.html", "dashboard.json", "student", "students", "tensorboard", "coordinator.log",
+  "coordinator.log.1",
 ]
 
 /// The entries of a run's folder that belong to running processes.
