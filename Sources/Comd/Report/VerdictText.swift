@@ -232,10 +232,11 @@ extension Verdict {
       : speedup < 2 && !teacher.isEndpoint
         ? "The student is less than twice as fast as the teacher." : nil
     let shrinking = input?.shrinking.map {
-      "Half the resolution made the teacher's answers no less likely. With `--resolution "
+      "The task may need only half the resolution. With `--resolution "
         + "\($0.input.name)`, the student would take \(short($0.input.gigaflops)) GFLOP an image "
         + "instead of \(short(input?.chosen?.gigaflops ?? 0)). Training it takes roughly "
-        + "\(clock($0.seconds)), which is repaid after \(grouped($0.breakEvenImages)) images."
+        + "\(clock($0.seconds)), which is repaid after \(grouped($0.breakEvenImages)) images. "
+        + "Shrinking can cost accuracy, so compare the two verdicts."
     }
     let payback =
       breakEvenImages.map {
