@@ -137,7 +137,8 @@ struct CSVRecords: Sequence, IteratorProtocol {
       }
     }
     if isQuoted || row.count + ends.count > rowBytesMax {
-      throw DataProblem(file: bytes.file, line: line, .unclosedQuote)
+      throw DataProblem(
+        file: bytes.file, line: line, isQuoted ? .unclosedQuote : .rowTooLong(rowBytesMax))
     }
     if row.isEmpty, ends.isEmpty { return nil }
     ends.append(row.count)

@@ -50,6 +50,8 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// A row of comma-separated values has more or fewer fields than the header.
     case columns(Int, expected: Int)
     case unclosedQuote
+    /// A row of comma-separated values has more than this many bytes.
+    case rowTooLong(Int)
     /// Text follows the quotation mark that closes a field.
     case afterQuote
   }
@@ -95,7 +97,7 @@ extension DataProblem.Kind {
     case .emptyQuestion, .emptyAnswer, .emptyCaption, .noAnswer: "empty"
     case .missing, .unexpected, .unknownFormat: "a field is missing or odd"
     case .unreadable, .unsupportedFormat, .notJSON, .noRecords, .columns, .unclosedQuote,
-      .afterQuote:
+      .rowTooLong, .afterQuote:
       "broken"
     }
   }
@@ -147,6 +149,7 @@ extension DataProblem.Kind: CustomStringConvertible {
     case .columns(let count, let expected):
       "has \(count) fields, but the header has \(expected): quote fields that contain commas"
     case .unclosedQuote: "opens a quotation mark that is never closed"
+    case .rowTooLong(let bytes): "has a row of more than \(bytes) bytes: is it the right file?"
     case .afterQuote:
       "has text after a closing quotation mark: double the quotation marks inside a field"
     }

@@ -69,7 +69,7 @@ struct CaptionFileTests {
     let header = try problems("f.csv", "\"image\"x,caption\n1,a\n")
     #expect(header.map(\.kind) == [.afterQuote] && header[0].record == nil)
     let commas = try problems("g.csv", "image,caption\n" + String(repeating: ",", count: 2 << 20))
-    #expect(commas.map(\.isRecordProblem) == [false])
+    #expect(commas.map(\.kind) == [.rowTooLong(1 << 20)] && !commas[0].isRecordProblem)
   }
 
   @Test("reads Flickr8k's captions", .needs(.data))
