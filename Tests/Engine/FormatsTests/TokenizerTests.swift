@@ -85,6 +85,16 @@ struct TokenizerTests {
     }
   }
 
+  @Test(
+    "keeps the difference between no decoder and an empty one when it is saved",
+    arguments: [("null", "a b"), (#"{"type": "Sequence", "decoders": []}"#, "ab")])
+  func emptyDecoder(_ decoder: String, _ text: String) throws {
+    let model = #"{"type": "BPE", "vocab": {"a": 0, "b": 1}, "merges": []}"#
+    let json = #"{"decoder": \#(decoder), "model": \#(model)}"#
+    let saved = try Tokenizer(json: Array(json.utf8), name: "t.json").encoded()
+    #expect(try Tokenizer(json: saved, name: "t.json").decode([0, 1]) == text)
+  }
+
   @Test("from a GGUF with SentencePiece's scores gives the ids of transformers' conversion")
   func sentencePiece() throws {
     let tokenizer = try GGUFFile(path: fixture("tokenizers/sentencepiece.gguf")).tokenizer()

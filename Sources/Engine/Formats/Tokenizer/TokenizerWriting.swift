@@ -17,7 +17,11 @@ extension Tokenizer {
       "normalizer": sequence(normalizers.map(json), "normalizers"),
       "pre_tokenizer": sequence(preTokenizers(), "pretokenizers"),
       "post_processor": postProcessor(),
-      "decoder": sequence(decoders?.map(json) ?? [], "decoders"), "model": modelJSON(),
+      // Without a decoder, tokens are joined by spaces; with an empty one, by nothing.
+      "decoder": decoders == []
+        ? ["type": "Sequence", "decoders": .array([])]
+        : sequence(decoders?.map(json) ?? [], "decoders"),
+      "model": modelJSON(),
     ]
     return document.encoded(indented: true)
   }
