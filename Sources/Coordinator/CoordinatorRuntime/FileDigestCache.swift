@@ -310,7 +310,10 @@ package final class FileDigestCache: Sendable {
         + Self.end(state.byPath.count)
     }
     guard let text else { return }
-    try Data(text.utf8).write(to: URL(filePath: path), options: .atomic)
+    do { try Data(text.utf8).write(to: URL(filePath: path), options: .atomic) } catch {
+      state.withLock { $0.unsaved = true }
+      throw error
+    }
   }
 
   /// Saves at most once a minute, so that a restart repeats little work.

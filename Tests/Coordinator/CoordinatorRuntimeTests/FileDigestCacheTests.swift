@@ -108,6 +108,20 @@ struct InventoryTests {
     #expect(fileDigests.changedFiles() == [before, now])
   }
 
+  @Test("writes its inventory at the next attempt if one has failed")
+  func failedSave() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let fileDigests = FileDigestCache(path: folder + "/later/inventory.tsv", blobs: blobs)
+    try Data("one".utf8).write(to: URL(filePath: folder + "/one"))
+    _ = try fileDigests.digest(ofFile: folder + "/one")
+    #expect(throws: (any Error).self) { try fileDigests.save() }
+    try FileManager.default.createDirectory(
+      atPath: folder + "/later", withIntermediateDirectories: true)
+    try fileDigests.save()
+    #expect(FileDigestCache(path: folder + "/later/inventory.tsv", blobs: blobs).count == 1)
+  }
+
   @Test("detects a torn, truncated or lost inventory, and checks its files again")
   func whole() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
