@@ -154,14 +154,13 @@ extension ExplanationSubject {
   /// `worker w2`; and `phase`, `run` or nothing for the run itself.
   init(words: String?) {
     let words = words?.trimmingCharacters(in: .whitespaces) ?? ""
-    let isJob = words.allSatisfy(\.isNumber) || words.lowercased().hasPrefix("job")
     if ["", "phase", "run"].contains(words) {
       self = .phase
     } else if words.hasPrefix("instruction "),
       let number = Int64(words.drop { $0 != " " }.dropFirst())
     {
       self = .question(InstructionID(number))
-    } else if isJob, let number = Int64(words.drop { !$0.isNumber }) {
+    } else if let number = Int64(words.lowercased().trimmingPrefix("job ")) {
       self = .job(JobID(number))
     } else {
       let name = words.hasPrefix("worker ") ? words.dropFirst("worker ".count) : words[...]

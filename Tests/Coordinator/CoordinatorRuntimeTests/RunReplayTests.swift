@@ -223,6 +223,7 @@ struct RunReplayTests {
       let early = try replay.run(until: then)
       #expect(early.status?.paused == true)
       #expect(early.explain("job 1") == "job 1: it has ended; the store has its result")
+      #expect(early.explain("jobs1") == early.explain("worker jobs1"))
       #expect(early.explain("phase").contains("the run is paused"))
       #expect(try replay.run().status?.paused == false)
       #expect(try replay.run(until: replay.begins.addingTimeInterval(-1)).status == nil)
