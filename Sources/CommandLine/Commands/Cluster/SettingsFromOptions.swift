@@ -54,7 +54,7 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "How many images or instructions are kept out of training (with --prompt, default: a "
-        + "quarter, up to 200).", valueName: "count"))
+        + "quarter, up to 200; of over 2,000, a tenth, up to 1,000).", valueName: "count"))
   var validationSize: Int?
   @Option(
     help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
