@@ -248,8 +248,8 @@ A ratio above 1 means that comd is faster. Each range is over all machines on wh
 measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
 machine says little about yours. A CPU with and without AMX counts as two machines. Rows from before
 2026-12-31 have not been repeated for 2.0.0; `make bench ROWS=NAME` repeats a row. In a name, `-t1`
-means one thread. Earlier all-reduce results are left out, because they date from
-[a transport that was removed](../docs/log/training.md).
+means one thread. The all-reduce rows leave out [earlier transports](../docs/log/training.md): on a
+Zen 4, one reached 0.8 to 1.1 times gloo without encryption, and 0.57 to 0.64 with it.
 
 ## The other rows
 
