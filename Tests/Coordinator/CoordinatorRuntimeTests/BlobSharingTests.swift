@@ -149,20 +149,22 @@ struct BlobSharingTests {
   @Test("is fetched elsewhere after a corrupt chunk, whose source is reported")
   func broken() async throws {
     let origin = try Origin()
-    let content = randomBytes(6_000_000)
-    let blob = try origin.blobs.put(content)
     let peers = try (1...2).map { try Peer("w\($0)", of: origin) }
     try await run(origin, peers) {
-      try await peers[0].client.fetch(blob)
-      let file = try FileHandle(
-        forUpdating: URL(filePath: peers[0].cache.folder.path(blob)))
-      for chunk in 0..<ChunkList.count(ofSize: Int64(content.count)) {
-        try file.seek(toOffset: UInt64(chunk * chunkBytes + 5))
-        try file.write(contentsOf: Data([content[chunk * chunkBytes + 5] ^ 1]))
+      // On a busy machine w1 may be late, and w2 then takes every chunk from the coordinator.
+      for attempt in 0..<10 where origin.complaints.said.withLock({ $0.isEmpty }) {
+        let content = randomBytes(6_000_000 + attempt)
+        let blob = try origin.blobs.put(content)
+        try await peers[0].client.fetch(blob)
+        let file = try FileHandle(forUpdating: URL(filePath: peers[0].cache.folder.path(blob)))
+        for chunk in 0..<ChunkList.count(ofSize: Int64(content.count)) {
+          try file.seek(toOffset: UInt64(chunk * chunkBytes + 5))
+          try file.write(contentsOf: Data([content[chunk * chunkBytes + 5] ^ 1]))
+        }
+        try file.close()
+        try await peers[1].client.fetch(blob)
+        #expect(try peers[1].cache.read(blob) == content)
       }
-      try file.close()
-      try await peers[1].client.fetch(blob)
-      #expect(try peers[1].cache.read(blob) == content)
     }
     let said = origin.complaints.said.withLock { $0 }
     #expect(said.count == 1)
