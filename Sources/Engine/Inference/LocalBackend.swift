@@ -56,8 +56,7 @@ public actor LocalBackend: Backend {
   /// Limits the requests of `answer` that have started: each holds its decoded images.
   private var slots: Slots
   private var isStepping = false
-  /// Until then, steps only decode while an interactive request is running.
-  private var prefillResumes = ContinuousClock.now
+  private var pacing = PrefillPacing()
 
   /// - Parameter compute: may be shared with another model; they then take turns on the cores.
   /// - Throws: `PromptEncoder.Mismatch` if the model has no tokenizer.
@@ -165,14 +164,10 @@ public actor LocalBackend: Backend {
   /// Runs one step for all active requests. Returns whether any is left.
   private func step() -> Bool {
     let start = ContinuousClock.now
-    // A step that encodes an image can take seconds. Decoding then gets as much time, so that a
-    // prompt with many images does not slow a chat to one token per image.
-    let onlyDecodes =
-      start < prefillResumes && generator.isDecoding
-      && running.values.contains(where: \.isInteractive)
-    let ended = generator.step(prefills: !onlyDecodes)
-    let duration = ContinuousClock.now - start
-    if !onlyDecodes, duration > .seconds(1) { prefillResumes = .now + duration }
+    let isInteractive = running.values.contains(where: \.isInteractive)
+    let prefills = !generator.isDecoding || pacing.allowsPrefill
+    let ended = generator.step(prefills: prefills)
+    pacing.record(.now - start, prefills: prefills, isInteractive: isInteractive)
     for (id, result, var cost) in ended {
       cost.peakBytes = generator.peakBytes
       let updates = running.removeValue(forKey: id)?.updates
