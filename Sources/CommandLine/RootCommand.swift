@@ -10,11 +10,12 @@ package struct RootCommand: AsyncParsableCommand {
     abstract: "Distill a large vision-language model (VLM) into a small, fast one for your task.",
     discussion: """
       Train a student for one task, and learn whether you can trust it:
-        comd run --teacher URL --images photos --prompt "Material?" --choices glass,paper
+        comd run --teacher URL --images photos --prompt "Material?" \\
+          --choices glass,paper
 
       Label a folder at a certified agreement with the teacher, for few requests:
-        comd label --teacher URL --images photos --prompt "Material?" --choices glass,paper \\
-          --out labels.jsonl
+        comd label --teacher URL --images photos --prompt "Material?" \\
+          --choices glass,paper --out labels.jsonl
 
       Run competitive distillation, with a judge and an augmentor, on one machine or many:
         comd init --dir cluster --workers 2

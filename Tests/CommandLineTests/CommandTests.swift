@@ -33,6 +33,16 @@ struct CommandTests {
     }
   }
 
+  @Test("has examples that a terminal of 80 columns does not wrap, so that they can be pasted")
+  func examples() {
+    for command in [RootCommand.self] + commands(below: RootCommand.self).map(\.command) {
+      let printed = RootCommand.helpMessage(for: command, columns: 80).split(separator: "\n")
+      let written = command.configuration.discussion.split(separator: "\n")
+      let wrapped = written.filter { $0.hasPrefix("  ") && !printed.contains($0) }
+      #expect(wrapped.isEmpty, "\(command._commandName)")
+    }
+  }
+
   @Test("in the manual exists under that name")
   func manual() {
     let names = (commands(below: RootCommand.self) + commands(below: ComdDev.self)).map {

@@ -206,7 +206,8 @@ extension HubSnapshot {
   func fetchWeights(_ reporter: Reporter) throws {
     let (bytes, megabyte) = (missingBytes, 1_000_000)
     let total = (bytes + megabyte - 1) / megabyte
-    let progress = reporter.progress("fetching \(name)", unit: "MB", total: total)
+    let progress = reporter.progress(
+      "fetching \(name.owner)/\(name.name)", unit: "MB", total: total)
     var done = 0
     try fetch(onWait: reporter.waiting) { count in
       done += count

@@ -203,7 +203,8 @@ private struct Preview: Sendable {
         "Training the student takes roughly \(clock($0)) on this machine."
       },
       settings.classifier?.isAutomatic == true
-        ? "The first run on a machine also downloads up to 2 GB of vision encoders." : nil,
+        ? "It can take twice as long if several encoders are about equally accurate. The first run "
+          + "on a machine also downloads up to 2 GB of vision encoders." : nil,
     ].compactMap(\.self)
   }
 

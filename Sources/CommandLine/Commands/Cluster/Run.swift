@@ -30,10 +30,11 @@ struct RunCommand: AsyncParsableCommand {
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal
-        comd run --results-from runs/first --dir runs/second --student facebook/dinov2-small:126:4
+        comd run --results-from runs/first --dir runs/second \\
+          --student facebook/dinov2-small:126:4
         comd run --config cluster.yaml --dir runs/first --workers 3
-        comd run --student HuggingFaceTB/SmolVLM-256M-Instruct \
-      --teacher http://gpu-box:8000/v1 --images photos
+        comd run --student HuggingFaceTB/SmolVLM-256M-Instruct \\
+          --teacher http://gpu-box:8000/v1 --images photos
       """)
 
   @Option(help: "The run's config file.", completion: .file())

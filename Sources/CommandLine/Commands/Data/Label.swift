@@ -16,7 +16,7 @@ struct Label: AsyncParsableCommand {
       Every answer of the teacher is part of the output.
 
       Rerun the same command after an interruption, after adding images, or with a higher limit or \
-      target: no answer is paid for twice. At a limit, the file is complete all the same, and the \
+      target: stored answers are reused. At a limit, the file is complete all the same, and the \
       summary says which agreement is certified. See docs/labeling.md.
 
       Example:

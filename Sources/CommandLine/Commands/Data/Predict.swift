@@ -19,7 +19,8 @@ struct Predict: AsyncParsableCommand {
         comd predict runs/first/student new-photos --out answers.jsonl
         comd predict runs/first/student new-photos --out answers.jsonl \\
           --fallback http://gpu-box:8000/v1 --agreement 0.95
-        comd predict runs/first/student archive --out all.jsonl --cluster cluster/cluster.yaml
+        comd predict runs/first/student archive --out all.jsonl \\
+          --cluster cluster/cluster.yaml
         comd predict models/teacher photos --prompt "Which material is this?" \\
           --choices glass,paper,metal --out labels.jsonl
       """)

@@ -18,8 +18,8 @@ struct Assemble: ParsableCommand {
       The projector is randomly initialized; a run trains it during projector pretraining.
 
       Example:
-        comd model assemble --language smollm2.gguf --vision models/dinov2-s \
-      --image-token "<|endoftext|>" --layers 12 --out models/student
+        comd model assemble --language smollm2.gguf --vision models/dinov2-s \\
+          --image-token "<|endoftext|>" --layers 12 --out models/student
       """)
 
   @Option(help: "The language model: a folder, a GGUF file, or a Hugging Face Hub ID.")

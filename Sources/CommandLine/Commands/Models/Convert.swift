@@ -31,8 +31,10 @@ struct Convert: ParsableCommand {
       Example:
         comd model convert smollm2.gguf --to hf --out models/smollm2
         comd model convert runs/first/student --gguf --precision f16 --out for-llama
-        comd model convert runs/first/student --to peft --base models/student --out adapter
-        comd model convert HuggingFaceTB/SmolVLM-256M-Instruct --image-side 512 --out models/quick
+        comd model convert runs/first/student --to peft --base models/student \\
+          --out adapter
+        comd model convert HuggingFaceTB/SmolVLM-256M-Instruct --image-side 512 \\
+          --out models/quick
       """)
 
   @Argument(help: "A Hugging Face folder, a PEFT adapter, a GGUF file, or a Hub model ID.")

@@ -21,7 +21,8 @@ struct Export: ParsableCommand {
 
       Example:
         comd export runs/first/student --out student.onnx
-        comd export --dir runs/first --model models/student --iteration 2 --out student-so-far
+        comd export --dir runs/first --model models/student --iteration 2 \\
+          --out student-so-far
         comd export --dir runs/first --model models/student --peft --out adapter
       """)
 

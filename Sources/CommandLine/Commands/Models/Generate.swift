@@ -17,9 +17,12 @@ struct Generate: AsyncParsableCommand {
     abstract: "Generate text from a prompt and an optional image.",
     discussion: """
       Example:
-        comd generate --model HuggingFaceTB/SmolVLM-256M-Instruct --image cat.jpg --prompt "Who?"
-        comd generate --model smollm2.gguf --prompt "Once upon a time" --raw --max-new-tokens 64
-        comd generate --model student --image cat.jpg --prompt "Describe it." --schema animal.json
+        comd generate --model HuggingFaceTB/SmolVLM-256M-Instruct --image cat.jpg \\
+          --prompt "Who?"
+        comd generate --model smollm2.gguf --prompt "Once upon a time" --raw \\
+          --max-new-tokens 64
+        comd generate --model student --image cat.jpg --prompt "Describe it." \\
+          --schema animal.json
       """)
 
   @OptionGroup var model: ModelOptions

@@ -19,7 +19,8 @@ struct ModelInformation: ParsableCommand {
       Example:
         comd model info models/llava-7b --batch-size 8 --max-model-len 2048
         comd model info llava-13b/ --weights q4_0 --max-model-len 1024 --memory 10GiB
-        comd model info student/ --train projector-and-language --train-tokens 2048 --json
+        comd model info student/ --train projector-and-language --train-tokens 2048 \\
+          --json
       """)
 
   /// The encoding of the language model's matrices.

@@ -20,9 +20,10 @@ struct Serve: AsyncParsableCommand {
 
       Example:
         comd serve runs/first/student --port 8000
-        comd serve runs/first/student --fallback http://gpu-box:8000/v1 --agreement 0.95
+        comd serve runs/first/student --fallback http://gpu-box:8000/v1 \\
+          --agreement 0.95
         curl localhost:8000/v1/chat/completions -d \\
-          '{"messages": [{"role": "user", "content": "How many legs does a horse have?"}]}'
+          '{"messages": [{"role": "user", "content": "Do horses swim?"}]}'
       """)
 
   @Argument(help: "A Hugging Face folder or a GGUF file.", completion: .file())

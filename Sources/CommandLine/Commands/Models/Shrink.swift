@@ -14,7 +14,8 @@ struct Shrink: ParsableCommand {
       or with `finetune.trainable: all`. `comd run --resolution` shrinks and trains a student.
 
       Example:
-        comd model shrink HuggingFaceTB/SmolVLM-256M-Instruct --resolution 256 --out models/small
+        comd model shrink HuggingFaceTB/SmolVLM-256M-Instruct --resolution 256 \\
+          --out models/small
       """)
 
   @Argument(help: "A Hugging Face folder, a PEFT adapter, a GGUF file, or a Hub model ID.")
