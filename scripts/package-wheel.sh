@@ -8,7 +8,7 @@ folder=$(realpath -m "$2")
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-cp -r python/{comd,pyproject.toml,hatch_build.py} README.md "$work"
+cp -r python/{comd,pyproject.toml,hatch_build.py,README.md} "$work"
 install -D --strip "$build" "$work/comd/bin/comd"
 scripts/licenses.sh "$build" "$work/licenses"
 scripts/wheel-libraries.sh .build/wheel-libraries
