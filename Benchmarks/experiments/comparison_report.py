@@ -19,6 +19,11 @@ def scores(result):
     return [100 * int(count) / result["fields"] for count in result["right"]]
 
 
+def exact_match(result):
+    """The percentage of the test images whose fields are all right."""
+    return 100 * statistics.mean(score == 100 for score in scores(result))
+
+
 def difference(result, baseline):
     """The paired difference in points, and half the width of its 95 % interval."""
     gains = [a - b for a, b in zip(scores(result), scores(baseline), strict=True)]
@@ -39,8 +44,9 @@ def by_task(results):
 
 
 def table(results):
-    head = ["task", "tool", "accuracy, %", "against comd", "training, min", "images/s"]
-    rows = [[*head, "GB to train", "GB to predict", "lines"], ["---"] * 2 + ["---:"] * 7]
+    head = ["task", "tool", "accuracy, %", "against comd", "exact match, %", "training, min"]
+    head += ["images/s", "GB to train", "GB to predict", "lines"]
+    rows = [head, ["---"] * 2 + ["---:"] * 8]
     for task, (ours, *others) in by_task(results).items():
         for result in [ours, *others]:
             is_same = result["right"] == ours["right"]
@@ -49,6 +55,7 @@ def table(results):
                 TOOLS[result["tool"]][0],
                 f"{statistics.mean(scores(result)):.1f}",
                 "" if is_same else "{:+.1f} ± {:.1f}".format(*difference(result, ours)),
+                f"{exact_match(result):.1f}",
                 f"{result['training']['seconds'] / 60:.1f}",
                 f"{speed(result):.2g}" if speed(result) < 10 else f"{speed(result):.0f}",
                 *(f"{result[step]['peak_mb'] / 1000:.1f}" for step in ("training", "all_images")),
@@ -79,7 +86,7 @@ def plot(results, path):
         panel.set_xlim(-0.05 * fastest, 1.15 * fastest)
         panel.grid(color="#e5e5e5")
         panel.spines[["top", "right"]].set_visible(False)
-    panels[0][0].set_ylabel("test accuracy, %")
+    panels[0][0].set_ylabel("test accuracy per field, %")
     figure.legend(legend.values(), legend, loc="outside lower center", ncols=4, frameon=False)
     figure.savefig(path, metadata={"Creator": "Benchmarks/experiments/comparison.py", "Date": None})
 

@@ -23,3 +23,6 @@ class Comparison(unittest.TestCase):
     def test_differences_are_paired_by_image(self):
         ours, theirs = ({"fields": 2, "right": right} for right in ("2121", "1010"))
         self.assertEqual(comparison_report.difference(theirs, ours), (-50, 0))
+
+    def test_an_exact_match_has_all_fields_right(self):
+        self.assertEqual(comparison_report.exact_match({"fields": 3, "right": "3210"}), 25)
