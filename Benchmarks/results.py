@@ -274,6 +274,8 @@ Both sides do the same work:
   its image tokens with those of the same program in f32. OpenVINO's int8 is calibrated by NNCF.
   llama.cpp encodes each image twice for a single-tile SmolVLM.
 - llama.cpp loads the same GGUF file, and CTranslate2 the same weights, dequantized and converted.
+  Qwen2.5's shape has random weights, quantized by llama.cpp; the measurements of 2026 used those of
+  Qwen2.5-Coder-0.5B-Instruct.
 - Complete VLMs have random weights, which llama.cpp loads as Q8_0. Their throughput counts text
   tokens only, but the time includes the image. PyPI's build of llama.cpp's server uses at most
   AVX2.

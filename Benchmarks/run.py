@@ -60,10 +60,10 @@ class Places:
         self.comd = comd
         self.python = os.environ.get("COMD_PYTHON", str(TOP / ".build/peers/bin/python"))
         self.language_models = [
-            LanguageModel(name, title, str(models / file), str(own / f"{name}-ct2"))
+            LanguageModel(name, title, str(file), str(own / f"{name}-ct2"))
             for name, title, file in (
-                ("smollm2", "SmolLM2-135M Q4_1", "SmolLM2-135M-Instruct.Q4_1.gguf"),
-                ("qwen", "Qwen2.5-0.5B Q4_K_M", "Qwen2.5-Coder-0.5B-Instruct.Q4_K_M.gguf"),
+                ("smollm2", "SmolLM2-135M Q4_1", models / "SmolLM2-135M-Instruct.Q4_1.gguf"),
+                ("qwen", "Qwen2.5-0.5B's shape, Q4_K_M", own / "qwen2.5/gguf/model.gguf"),
             )
         ]
         self.vlms = [
@@ -72,6 +72,7 @@ class Places:
             ),
             VisionLanguageModel("qwen3-vl", "Qwen3-VL-2B's shape", True, str(own / "qwen3-vl")),
         ]
+        self.random_models = [own / name for name in ("smolvlm", "qwen3-vl", "qwen2.5")]
         self.tower = str(models / "dinov2-vit-s14")
         self.images = str(data / "flickr8k_1000/images")
         self.photographs = list(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))[:16]))
@@ -216,20 +217,18 @@ def fetch_smolvlm(places):
             os.rename(unfinished, out)
 
 
-def make_vlm(places, model):
-    if pathlib.Path(model.folder).exists():
+def make_random_model(places, folder):
+    """Writes the model of peers/random_models.py that has the folder's name."""
+    if folder.exists():
         return
-    say(f"{model.title}: random weights")
-    unfinished = model.folder + ".unfinished"
+    say(f"{folder.name}: writing random weights")
+    script, unfinished = str(HERE / "peers/random_models.py"), f"{folder}.unfinished"
     shutil.rmtree(unfinished, ignore_errors=True)
     try:
-        start(
-            [places.python, str(HERE / "peers/vlm_shapes.py"), model.name, unfinished, places.comd],
-            2,
-        )
+        start([places.python, script, folder.name, unfinished, places.comd], 2)
     except (Failure, subprocess.TimeoutExpired, OSError) as problem:
         return say(f"not created: {problem}")
-    os.rename(unfinished, model.folder)
+    os.rename(unfinished, folder)
 
 
 def main():
@@ -255,15 +254,15 @@ def main():
         sys.exit(f"no row begins with any of: {' '.join(chosen.rows)}")
     if not pathlib.Path(places.python).exists():
         say(f"no peers: {places.python} is missing; run Benchmarks/peers/setup.sh")
+    for folder in places.random_models:
+        if any(pathlib.Path(file).is_relative_to(folder) for row in wanted for file in row.needs):
+            make_random_model(places, folder)
     if any(row.name.startswith(("prefill", "decode")) for row in wanted):
         convert_models(places)
     if any(row.name.startswith("judge") for row in wanted):
         assemble_judge(places)
     if any(places.smolvlm in row.needs for row in wanted):
         fetch_smolvlm(places)
-    for model in places.vlms:
-        if any(model.folder in row.needs for row in wanted):
-            make_vlm(places, model)
     for row in wanted:
         missing = [file for file in row.needs if not pathlib.Path(file).exists()]
         if missing:

@@ -16,11 +16,11 @@ import measuring
 def quantized(folder):
     copy = pathlib.Path(folder + "-q8_0")
     if not copy.exists():
-        import vlm_shapes
+        import random_models
 
         unfinished = shutil.copytree(folder, f"{copy}.unfinished", dirs_exist_ok=True)
         for file in list(pathlib.Path(unfinished).iterdir()):
-            vlm_shapes.quantize_file(file)
+            random_models.quantize_file(file)
         pathlib.Path(unfinished).rename(copy)
     return copy
 

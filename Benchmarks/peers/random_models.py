@@ -1,15 +1,16 @@
-"""Writes a full-size vision-language model with random weights, for all benchmarked programs.
+"""Writes a full-size model with random weights, for all benchmarked programs.
 
-usage: vlm_shapes.py smolvlm|qwen3-vl FOLDER COMD
+usage: random_models.py smolvlm|qwen3-vl|qwen2.5 FOLDER COMD
 
-FOLDER gets the Hugging Face format, and FOLDER/gguf the Q8_0 files for llama.cpp. The tokenizer and
-chat template come from the tests' tiny models, with one token per letter.
+FOLDER gets the Hugging Face format, and FOLDER/gguf the quantized files: Q8_0 for a VLM, Q4_K_M for
+Qwen2.5. The tokenizer and chat template come from the tests' tiny models.
 """
 
 import pathlib
 import subprocess
 import sys
 
+import llama_cpp
 import numpy
 import safetensors.torch
 import torch
@@ -105,11 +106,8 @@ def quantize_file(file):
     pathlib.Path(f"{file}.new").rename(file)
 
 
-def main(name, folder, comd):
-    small = transformers.AutoConfig.from_pretrained(FIXTURES / name)
-    config, processor = small.to_dict(), transformers.AutoProcessor.from_pretrained(FIXTURES / name)
-    {"smolvlm": smolvlm, "qwen3-vl": qwen3_vl}[name](config, processor)
-    config = type(small).from_dict(config)
+def save_model(config, processor, folder, comd):
+    """Writes the Hugging Face format and GGUF in f16, and returns the GGUF files."""
     config.save_pretrained(folder)
     processor.save_pretrained(folder)
     save_weights(config, f"{folder}/model.safetensors")
@@ -117,7 +115,39 @@ def main(name, folder, comd):
         [comd, "model", "convert", folder, "--gguf", "--precision=f16", f"--out={folder}/gguf"],
         check=True,
     )
-    for file in list(pathlib.Path(folder, "gguf").iterdir()):
+    return list(pathlib.Path(folder, "gguf").glob("*.gguf"))
+
+
+def save_qwen2_5(folder, comd):
+    """Qwen2.5-0.5B. Like Qwen's own GGUF file, it stores the output layer separately."""
+    config = transformers.Qwen2Config(
+        architectures=["Qwen2ForCausalLM"],
+        vocab_size=151_936,
+        hidden_size=896,
+        intermediate_size=4864,
+        num_hidden_layers=24,
+        num_attention_heads=14,
+        num_key_value_heads=2,
+        tie_word_embeddings=False,
+    )
+    tokenizer = transformers.AutoTokenizer.from_pretrained(FIXTURES / "qwen3")
+    # Otherwise transformers appends it when loading, and the vocabulary outgrows the embedding.
+    tokenizer.add_tokens("<|endoftext|>", special_tokens=True)
+    (file,) = save_model(config, tokenizer, folder, comd)
+    settings, quantized = llama_cpp.llama_model_quantize_default_params(), file.with_suffix(".new")
+    settings.ftype = llama_cpp.LLAMA_FTYPE_MOSTLY_Q4_K_M
+    if llama_cpp.llama_model_quantize(bytes(file), bytes(quantized), settings) != 0:
+        sys.exit(f"llama.cpp cannot quantize {file}")
+    quantized.rename(file)
+
+
+def main(name, folder, comd):
+    if name == "qwen2.5":
+        return save_qwen2_5(folder, comd)
+    small = transformers.AutoConfig.from_pretrained(FIXTURES / name)
+    config, processor = small.to_dict(), transformers.AutoProcessor.from_pretrained(FIXTURES / name)
+    {"smolvlm": smolvlm, "qwen3-vl": qwen3_vl}[name](config, processor)
+    for file in save_model(type(small).from_dict(config), processor, folder, comd):
         quantize_file(file)
 
 
