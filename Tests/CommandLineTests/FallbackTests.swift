@@ -2,6 +2,7 @@ import Domain
 import Formats
 import Foundation
 import HTTPClient
+import Store
 import TestSupport
 import Testing
 
@@ -205,8 +206,11 @@ struct FallbackTests {
     ]
     let (_, log) = try await trial.comd(more: command + ["76"], status: 1)
     #expect(log.contains("raise --budget") && server.requests.count == 10)
+    let kept = try Ledger(file: trial.folder.path("a.teacher.ledger")).totals()[.teacher]
+    #expect(kept?.answers == 10 && kept?.usage.requests == 10, "\(String(describing: kept))")
     try await trial.comd(more: command + ["280"])
-    #expect(try trial.lines("a.jsonl").count == 40 && server.requests.count == 40)
+    #expect(try trial.lines("a.jsonl").count == 40)
+    #expect(server.requests.count == 40)
   }
 
   @Test("stops within 20 requests if the teacher fails at all of them", arguments: [400, 401])

@@ -3,6 +3,7 @@ public import Domain
 import Executors
 import Foundation
 import Locations
+import Locks
 
 /// A client for one model at an OpenAI-compatible endpoint. It adapts its concurrency to the
 /// server's capacity, and retries each request until it succeeds or fails permanently.
@@ -220,7 +221,9 @@ public actor ChatClient {
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, isFirst: Bool
   ) async throws -> ChatReply {
     let maxTokens = request.sampling.maxTokens
-    let (sent, answersBefore) = (now, answers)
+    // Nil while the request waits for its images or the ledger, which a second one would, too.
+    let sent = Mutex<Moment?>(nil)
+    let answersBefore = answers
     var (waiting, isHedged) = (1, false)
     defer {
       if isHedged { sentAgain -= 1 }
@@ -231,16 +234,22 @@ public actor ChatClient {
       let limit = RequestPatience.most(maxTokens: maxTokens)
       func lookLater() {
         group.addTask {
-          try await Task.sleep(for: .seconds(1))
+          try? await Task.sleep(for: .seconds(1))
           return nil
         }
       }
-      group.addTask { try await self.send(request, images, scores, within: limit) }
+      group.addTask { @Sendable in
+        try await self.send(request, images, scores, within: limit) { moment in
+          sent.withLock { $0 = moment }
+        }
+      }
       lookLater()
       defer { group.cancelAll() }
       while let reply = try await group.next() {
         guard let reply else {
-          let time = now - sent
+          // Only the request may throw for a cancellation: its reply may be paid for already.
+          if Task.isCancelled { continue }
+          let time = sent.withLock { $0 }.map { now - $0 } ?? .zero
           if isFirst, !isHedged, let late = patience.second, time >= late,
             sentAgain < Self.sentAgainMax
           {
@@ -273,7 +282,7 @@ public actor ChatClient {
   /// Sends a request, and again without each sampling parameter that the server refuses.
   private func send(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest,
-    within limit: Duration, isProbe: Bool = false
+    within limit: Duration, isProbe: Bool = false, onSend: @Sendable (Moment) -> Void = { _ in }
   ) async throws -> ChatReply {
     while true {
       let body: ChatBody
@@ -283,6 +292,7 @@ public actor ChatClient {
       }
       try await requestMeter?.reserve()
       let sent = now
+      onSend(sent)
       let reply: ChatReply
       var usage = TokenUsage.unreported
       defer { requestMeter?.settle(usage) }
