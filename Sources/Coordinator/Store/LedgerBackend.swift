@@ -113,7 +113,7 @@ public actor LedgerBackend: Backend {
 
   /// The requests for one answer, and the callers that wait for it.
   private final class Call: RequestMeter {
-    let state = Mutex((callers: 1, inFlight: 0, isBilled: false, refusal: (any Error)?.none))
+    let state = Mutex((callers: 1, inFlight: 0, isBilled: false))
     private let owner: LedgerBackend
     private let address: Digest
 
@@ -142,9 +142,17 @@ public actor LedgerBackend: Backend {
         if $0.callers == 0 { throw CancellationError() }
         $0.inFlight += 1
       }
-      owner.enqueue(.reserve { error in self.state.withLock { $0.refusal = error } })
+      let refusal = Mutex<(any Error)?>(nil)
+      owner.enqueue(.reserve { error in refusal.withLock { $0 = error } })
       try await owner.write()
-      if let refusal = state.withLock({ $0.refusal }) { throw refusal }
+      if let error = refusal.withLock({ $0 }) {
+        state.withLock { $0.inFlight -= 1 }
+        throw error
+      }
+      if Task.isCancelled {
+        settle(TokenUsage())
+        throw CancellationError()
+      }
     }
 
     func settle(_ usage: TokenUsage) {

@@ -119,6 +119,33 @@ struct LedgerTests {
     #expect(teacher.requests.withLock { $0 } == 30 && answered == 90)
   }
 
+  @Test("allows a retry within the limit, although it has refused the hedged request")
+  func refusedHedge() async throws {
+    let backend = LedgerBackend(teacher, as: .teacher, ledger: try backend().ledger) { totals in
+      if totals[.teacher]?.usage.requests ?? 0 > 1 { throw CocoaError(.userCancelled) }
+    }
+    try await backend.counting {
+      let meter = try #require(requestMeter)
+      try await meter.reserve()
+      await #expect(throws: CocoaError.self) { try await meter.reserve() }
+      // As after HTTP 429.
+      meter.settle(TokenUsage())
+      try await meter.reserve()
+    }
+    #expect(try backend.ledger.totals()[.teacher]?.usage == .unreported)
+  }
+
+  @Test("does not charge for a request that is canceled before it is sent")
+  func cancelledUnsent() async throws {
+    let backend = try backend()
+    let caller = Task {
+      withUnsafeCurrentTask { $0?.cancel() }
+      try await backend.counting { try await requestMeter?.reserve() }
+    }
+    await #expect(throws: CancellationError.self) { try await caller.value }
+    #expect(try backend.ledger.totals()[.teacher]?.usage == TokenUsage())
+  }
+
   @Test("sends no request that it cannot count")
   func unwritable() async throws {
     let backend = try backend()
