@@ -89,6 +89,34 @@ extension ChatClient: Backend {
     throw stop("\(count) requests in a row got no valid answer: \(reason)")
   }
 
+  /// Sends a one-token request to verify the credentials and the model name.
+  ///
+  /// - Parameters:
+  ///   - shown: an image, to check that the model supports images.
+  ///   - limit: the timeout; some servers load the model on the first request.
+  public func check(
+    showing shown: InputImage? = nil, within limit: Duration = .seconds(900)
+  ) async -> ChatReply {
+    // If it must not be sent, the next request fails for the same reason.
+    (try? await probe(shown, within: limit)) ?? .busy("the probe was not sent", retryAfter: nil)
+  }
+
+  func probe(_ shown: InputImage? = nil, within limit: Duration = .seconds(900))
+    async throws -> ChatReply
+  {
+    let images = shown.map { [$0] } ?? []
+    let question = GenerationRequest(
+      model: Digest(words: (0, 0, 0, 0)),
+      prompt: Prompt([.special("user")] + images.map { .image($0.digest) } + [.text("Hello")]),
+      sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
+    let reply = try await send(question, images, .plain, within: limit, isProbe: true)
+    // Some models need more than one token.
+    if case .refused(let reason, _) = reply, reason.contains(/max_\w*tokens.*(16|minimum|least)/) {
+      return .unusable(reason, TokenUsage(requests: 1))
+    }
+    return reply
+  }
+
   func answersProbe() async -> Bool {
     switch await check() {
     case .answer, .unusable: return true

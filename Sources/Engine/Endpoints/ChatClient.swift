@@ -1,7 +1,7 @@
-import HTTPClient
-public import Domain
+import Domain
 import Executors
 import Foundation
+import HTTPClient
 import Locations
 import Locks
 
@@ -178,34 +178,6 @@ public actor ChatClient {
     }
   }
 
-  /// Sends a one-token request to verify the credentials and the model name.
-  ///
-  /// - Parameters:
-  ///   - shown: an image, to check that the model supports images.
-  ///   - limit: the timeout; some servers load the model on the first request.
-  public func check(
-    showing shown: InputImage? = nil, within limit: Duration = .seconds(900)
-  ) async -> ChatReply {
-    // If it must not be sent, the next request fails for the same reason.
-    (try? await probe(shown, within: limit)) ?? .busy("the probe was not sent", retryAfter: nil)
-  }
-
-  private func probe(_ shown: InputImage? = nil, within limit: Duration = .seconds(900))
-    async throws -> ChatReply
-  {
-    let images = shown.map { [$0] } ?? []
-    let question = GenerationRequest(
-      model: Digest(words: (0, 0, 0, 0)),
-      prompt: Prompt([.special("user")] + images.map { .image($0.digest) } + [.text("Hello")]),
-      sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-    let reply = try await send(question, images, .plain, within: limit, isProbe: true)
-    // Some models need more than one token.
-    if case .refused(let reason, _) = reply, reason.contains(/max_\w*tokens.*(16|minimum|least)/) {
-      return .unusable(reason, TokenUsage(requests: 1))
-    }
-    return reply
-  }
-
   private func isAnsweringOthers() async -> Bool {
     if let servedAt, now - servedAt < .seconds(30) { return true }
     return await answersProbe()
@@ -280,7 +252,7 @@ public actor ChatClient {
   private static let sentAgainMax = 4
 
   /// Sends a request, and again without each sampling parameter that the server refuses.
-  private func send(
+  func send(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest,
     within limit: Duration, isProbe: Bool = false, onSend: @Sendable (Moment) -> Void = { _ in }
   ) async throws -> ChatReply {

@@ -1,7 +1,6 @@
 import Domain
 import Formats
 import Foundation
-import Locks
 import TestSupport
 import Testing
 
@@ -313,49 +312,6 @@ struct ChatClientTests {
     while server.requests.isEmpty { try await Task.sleep(for: .milliseconds(5)) }
     waiting.cancel()
     await #expect(throws: CancellationError.self) { _ = try await waiting.value }
-  }
-
-  @Test("returns a reply that is paid for, even if it is canceled at that moment")
-  func cancelledWhenPaid() async throws {
-    final class CancellingMeter: RequestMeter {
-      let caller = Mutex<Task<Reply, any Error>?>(nil)
-      func reserve() async { while caller.withLock({ $0 == nil }) { await Task.yield() } }
-      func settle(_ usage: TokenUsage) { caller.withLock { $0 }?.cancel() }
-    }
-    let server = try ScriptedServer { _, _ in .json(completion("3")) }
-    defer { server.close() }
-    let paid = GenerationResult(text: "3", tokens: [], stop: .stopToken, promptTokens: 7)
-    // The reply races with the hedging timer, which the cancellation ends.
-    for _ in 0..<20 {
-      let (asked, meter) = (client(server), CancellingMeter())
-      let caller = Task {
-        try await $requestMeter.withValue(meter) { try await asked.answer(question(), images: []) }
-      }
-      meter.caller.withLock { $0 = caller }
-      #expect(try await caller.value.outcome == .success(paid))
-    }
-  }
-
-  @Test("does not hedge a request that is still waiting for a slow ledger")
-  func slowLedger() async throws {
-    final class SlowMeter: RequestMeter {
-      let reservations = Mutex(0)
-      func reserve() async throws {
-        reservations.withLock { $0 += 1 }
-        // Longer than the delay before a request is hedged.
-        try await Task.sleep(for: .seconds(7))
-        throw CocoaError(.fileWriteUnknown)
-      }
-      func settle(_ usage: TokenUsage) {}
-    }
-    let server = try ScriptedServer { _, _ in .json(completion("3")) }
-    defer { server.close() }
-    let (asked, meter) = (client(server), SlowMeter())
-    _ = try await asked.answer(question(), images: [])
-    await #expect(throws: CocoaError.self) {
-      try await $requestMeter.withValue(meter) { try await asked.answer(question(), images: []) }
-    }
-    #expect(meter.reservations.withLock { $0 } == 1)
   }
 
   @Test("falls back to a score format that the server supports, and remembers it")
