@@ -17,10 +17,21 @@ struct MeteredClientTests {
 
   @Test("returns a reply that is paid for, even if it is canceled at that moment")
   func cancelledWhenPaid() async throws {
-    final class CancellingMeter: RequestMeter {
+    final class CancellingMeter: RequestMeter, TaskExecutor {
+      let queue = Mutex(DispatchQueue(label: "running"))
       let caller = Mutex<Task<Reply, any Error>?>(nil)
       func reserve() async { while caller.withLock({ $0 == nil }) { await Task.yield() } }
-      func settle(_ usage: TokenUsage) { caller.withLock { $0 }?.cancel() }
+      func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        queue.withLock { $0 }.async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+      }
+      /// Holds the reply back until the tasks that the cancellation wakes have run.
+      func settle(_ usage: TokenUsage) {
+        let woken = DispatchQueue(label: "canceled")
+        queue.withLock { $0 = woken }
+        caller.withLock { $0 }?.cancel()
+        woken.sync {}
+      }
     }
     let server = try ScriptedServer { _, _ in .json(completion("3")) }
     defer { server.close() }
@@ -28,7 +39,7 @@ struct MeteredClientTests {
     // The reply races with the hedging timer, which the cancellation ends.
     for _ in 0..<20 {
       let (asked, meter) = (client(server), CancellingMeter())
-      let caller = Task {
+      let caller = Task(executorPreference: meter) {
         try await $requestMeter.withValue(meter) { try await asked.answer(question) }
       }
       meter.caller.withLock { $0 = caller }
