@@ -70,6 +70,7 @@ def main():
         own, asked = (folder / f"b.run/label/{model}.jsonl" for model in ("student", "teacher"))
         ends = own.stat().st_size, asked.stat().st_size
         asked.write_text("")
+        (folder / "b.run/label/history.plist").unlink()
         with own.open("r+") as file:
             file.truncate(ends[0] * 96 // 100)
         label(chosen.comd, folder, "b", lambda: own.stat().st_size > 0.98 * ends[0])

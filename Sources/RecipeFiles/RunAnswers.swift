@@ -16,6 +16,8 @@ package struct RunAnswers: Codable, Sendable {
     package var teacher: String?
     package var student: String?
     package var label: String?
+    /// True if the teacher was asked, but its reply is invalid or truncated.
+    package var isIncomplete: Bool?
 
     package init(name: String, digest: Digest) { (self.name, self.digest) = (name, digest) }
   }

@@ -115,7 +115,7 @@ struct LabelTests {
     try move(names[..<1], from: trial.images, to: trial.folder.path)
     try await trial.label("a.csv", "--dir", trial.folder.path("a.run"), "--recall", "yes=0.9")
     let rows = try trial.text("a.csv").split(separator: "\n")
-    #expect(rows.count == 700 && rows[0] == "image,answer,confidence,source")
+    #expect(rows.count == 700 && rows[0] == "image,answer,confidence,source,note")
     #expect(try trial.summary("a.run").certificates.allSatisfy { $0.recall["yes"] ?? 0 >= 0.9 })
 
     for (number, name) in names[300..<310].enumerated() {
@@ -157,14 +157,19 @@ struct LabelTests {
     #expect(server.requests.count == sent)
   }
 
-  @Test("does not send an image again that the teacher has rejected, and refuses edited labels")
+  @Test(
+    "marks what it has no answer about, sends it again only on request, and refuses edited labels")
   func rerun() async throws {
     let trial = try await TaskTrial(images: 500)
+    try trial.folder.write("data/images/zz-damaged.png", priorImage(1).png().prefix(100))
+    let refuses = Mutex(true)
     let server = try ScriptedServer { _, body in
       let image = body.firstMatch(of: /base64,[^"]+/)?.output ?? ""
       let key = image.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
-      return !image.isEmpty && key % 25 == 0
-        ? .json("{}", status: 400) : .json(completion(key % 7 == 0 ? "yes" : "no"))
+      guard !image.isEmpty, key % 25 == 0, refuses.withLock({ $0 }) else {
+        return .json(completion(key % 7 == 0 ? "yes" : "no"))
+      }
+      return key % 2 == 0 ? .json("{}", status: 400) : .json(completion("I can't help with that."))
     }
     defer { server.close() }
     let name = try #require(try FileManager.default.contentsOfDirectory(atPath: trial.images).min())
@@ -179,7 +184,18 @@ struct LabelTests {
     let (sent, first) = (server.requests.count, try trial.summary("a.run").certificates)
     _ = try await label()
     #expect(first[0].unanswered > 0 && server.requests.count == sent)
-    #expect(try trial.summary("a.run").certificates == first)
+    let summary = try trial.summary("a.run")
+    #expect(summary.certificates == first && summary.marks["unanswered"] == first[0].unanswered)
+    #expect(try trial.lines("a.jsonl").count { $0["unanswered"] != nil } == first[0].unanswered)
+    #expect(summary.skipped.images == 1 && summary.skipped.problems[0].contains("zz-damaged.png"))
+
+    refuses.withLock { $0 = false }
+    let replies = try trial.text("a.run/label/teacher.jsonl").split(separator: "\n")
+    let answered = replies.filter { !$0.contains("invalid") }
+    try trial.folder.write("a.run/label/teacher.jsonl", answered.map { $0 + "\n" }.joined())
+    _ = try await label()
+    #expect(try trial.summary("a.run").certificates[0].unanswered == 0)
+
     try trial.folder.write("labels.csv", "image,label\n\(name),no\n")
     #expect(try await label(status: 1).contains("other labels"))
   }
@@ -230,6 +246,25 @@ struct LabelTests {
       trial.folder.path("b.jsonl"),
       "--fallback", server.url, "--teacher-model", "m", "--agreement", "0.5")
     #expect(try trial.lines("b.jsonl").count { $0["source"] as? String == "teacher" } == 260)
+  }
+
+  @Test("marks the teacher's truncated answers, from the run and from the certificate")
+  func truncated() async throws {
+    let trial = try await TaskTrial(images: 230)
+    let server = try ScriptedServer { _, body in
+      let key = body.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
+      return .json(key % 5 == 0 ? completion("there is a", finish: "length") : completion("no"))
+    }
+    defer { server.close() }
+    try await trial.comd(
+      "label", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images,
+      "--student", fixture("Transformer/smolvlm"), "--prompt", "What?", "--max-new-tokens", "3",
+      "--resolution", "original", "--agreement", "0.999", "--workers", "1", "--out",
+      trial.folder.path("a.jsonl"))
+    let lines = try trial.lines("a.jsonl")
+    let truncated = lines.filter { $0["answer"] as? String == "there is a" }
+    #expect(truncated.count > 20 && truncated.allSatisfy { $0["truncated"] as? Bool == true })
+    #expect(try trial.summary("a.run").marks["truncated"] == truncated.count)
   }
 
   @Test("trains a vision-language student once, and certifies it")
@@ -299,6 +334,14 @@ struct ReviewTests {
     #expect(try trial.lines("a.run/review-labels.jsonl").count == page.decided - 1)
     #expect(try await session?.answer("image/../../run.sqlite", body: nil) == nil)
     session = nil
+
+    try await trial.label(
+      "a.jsonl", "--teacher-model", "m", "--agreement", "0.5", teacher: server.url)
+    let decided = try Set(trial.lines("a.run/review-labels.jsonl").map { $0["digest"] as? String })
+    let reviewed = try trial.lines("a.jsonl").filter { decided.contains($0["digest"] as? String) }
+    #expect(reviewed.count >= decided.count)
+    #expect(reviewed.allSatisfy { $0["source"] as? String == "human" })
+    #expect(reviewed.allSatisfy { $0["answer"] as? String == "no" })
     try await trial.comd(
       "run", "--results-from", run, "--dir", trial.folder.path("next"), "--labels",
       run + "/review-labels.jsonl")

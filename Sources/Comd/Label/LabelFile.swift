@@ -8,6 +8,53 @@ import RecipeFiles
 /// The output of `comd label`, as JSON Lines or CSV. It is replaced as a whole, and only if comd
 /// has written it: `PATH.settings` has its SHA-256.
 struct LabelFile: Sendable {
+  enum Source: String { case student, teacher, human }
+
+  /// A reason to doubt an answer.
+  enum Mark: String {
+    /// The answer ends at the token limit.
+    case truncated
+    /// The teacher was asked, and gave no valid answer.
+    case unanswered
+    /// A reviewer has found the answer wrong, without giving the right one.
+    case rejected
+  }
+
+  struct Line {
+    var image: String
+    var answer: JSONValue
+    var confidence: Double
+    var source: Source
+    var digest: String
+    var marks: [Mark] = []
+
+    fileprivate static let csvHeader = "image,answer,confidence,source,note"
+
+    fileprivate var json: [UInt8] {
+      let members: [(String, JSONValue)] = [
+        ("image", .string(image)), ("answer", answer), ("confidence", .probability(confidence)),
+        ("source", .string(source.rawValue)), ("digest", .string(digest)),
+      ]
+      let flags = marks.map { ($0.rawValue, JSONValue.bool(true)) }
+      return JSONValue.members(members + flags).encoded(indented: false)
+    }
+
+    fileprivate var csv: [UInt8] {
+      func text(_ value: JSONValue) -> String {
+        if case .string(let text) = value { return text }
+        return String(decoding: value.encoded(indented: false), as: UTF8.self)
+      }
+      let cells = [
+        csvCell(image, isPath: true),
+        answer == .null ? "" : csvCell(text(answer)),
+        text(.probability(confidence)),
+        csvCell(source.rawValue),
+        marks.map(\.rawValue).joined(separator: " "),
+      ]
+      return Array(cells.joined(separator: ",").utf8)
+    }
+  }
+
   private let path: String
   private static let digestsKey = "sha256"
 
@@ -41,28 +88,16 @@ struct LabelFile: Sendable {
   }
 
   /// - Parameter fill: passes each line to its argument.
-  func replace(
-    images: String, _ fill: ((_ members: [(String, JSONValue)]) throws -> Void) throws -> Void
-  ) throws {
-    let (target, isCSV) = (resolved(path), fileType == "csv")
+  func replace(images: String, _ fill: ((Line) throws -> Void) throws -> Void) throws {
+    let target = resolved(path)
+    let isCSV = fileType == "csv"
     let partial = target + ".comd-partial"
     unlink(partial)
     defer { unlink(partial) }
     let file = try openToAppend(partial)
-    var buffer = Array((isCSV ? "image,answer,confidence,source\n" : "").utf8)
-    try fill { members in
-      if isCSV {
-        let cells = members.prefix(4).map { name, value in
-          guard case .string(let text) = value else {
-            let text = String(decoding: value.encoded(indented: false), as: UTF8.self)
-            return name == "answer" ? csvCell(text) : text
-          }
-          return csvCell(text, isPath: name == "image")
-        }
-        buffer += cells.joined(separator: ",").utf8
-      } else {
-        buffer += JSONValue.members(members).encoded(indented: false)
-      }
+    var buffer = Array((isCSV ? Line.csvHeader + "\n" : "").utf8)
+    try fill { line in
+      buffer += isCSV ? line.csv : line.json
       buffer.append(UInt8(ascii: "\n"))
       if buffer.count < 1 << 16 { return }
       try file.write(contentsOf: buffer)

@@ -17,16 +17,46 @@ package struct LabelSummary: Codable, Sendable {
   package var certificates: [Certificate]
   /// The images by who has answered them.
   var sources: [String: Int] = [:]
+  /// The images by each `LabelFile.Mark` of their line.
+  var marks: [String: Int] = [:]
+  /// The files that have no line.
+  var skipped: SkippedFiles
   /// By choice, or by `field: value`.
   var classes: [String: Class] = [:]
   /// All that an endpoint was sent, with probes and retries, and what that cost.
   var requests: Int?
   var cost: Double?
-  /// Of asking about every image.
+  /// The estimated cost of sending every image to the teacher.
   var costOfAll: Double?
   var student: String
 
   var images: Int { sources.values.reduce(0, +) }
+
+  /// Sentences about the lines that are marked, and the files that have none.
+  private var caveats: [String] {
+    var sentences: [String] = []
+    if let count = marks[LabelFile.Mark.truncated.rawValue] {
+      sentences.append(
+        "\(grouped(count)) answers end at the token limit, and are marked `truncated`: see "
+          + "--max-new-tokens.")
+    }
+    if let count = marks[LabelFile.Mark.unanswered.rawValue] {
+      sentences.append(
+        "The teacher gave no valid answer about \(grouped(count)) images. They have the student's "
+          + "answer, and are marked `unanswered`.")
+    }
+    if let count = marks[LabelFile.Mark.rejected.rawValue] {
+      sentences.append(
+        "The review found \(grouped(count)) answers wrong without correcting them. They are marked "
+          + "`rejected`.")
+    }
+    if let first = skipped.problems.first {
+      sentences.append(
+        "\(grouped(skipped.images)) images could not be read, and have no line. The first: \(first)"
+      )
+    }
+    return sentences
+  }
 
   package func text(out: String) -> String {
     let counts = ["student", "teacher", "human"].compactMap { source in
@@ -37,6 +67,7 @@ package struct LabelSummary: Codable, Sendable {
     var lines = [
       "\(out) has answers for \(grouped(images)) images: \(counts.joined(separator: ", "))."
     ]
+    lines += caveats
     for (index, certificate) in certificates.enumerated().suffix(10) {
       let which = certificates.count == 1 ? "" : index == 0 ? "first " : "added "
       lines.append(certificate.sentence(about: "the \(grouped(certificate.images)) \(which)images"))
@@ -61,7 +92,7 @@ package struct LabelSummary: Codable, Sendable {
         "",
         textTable(["answer", "images", "from the student", "agreed in the random sample"], rows),
       ]
-      lines.append("The certificate is for the whole folder, not for each class: see --recall.")
+      lines.append("A certificate is for all classes together, not for each one: see --recall.")
     }
     let folder = (student as NSString).deletingLastPathComponent
     return
@@ -83,7 +114,7 @@ extension Certificate {
       + recalls.joined()
       + (drawn == 0 ? ", by its own answers alone." : " (random sample: \(grouped(drawn))).")
     if unanswered > 0 {
-      text += " It gave no valid answer about \(unanswered), which count against that."
+      text += " The \(unanswered) images without the teacher's answer count as disagreements."
     }
     if isMet { return text }
     return text + " That is short of the target"

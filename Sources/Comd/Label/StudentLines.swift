@@ -1,37 +1,46 @@
 import Foundation
 import JSON
+import Tasks
 
 /// A file of predictions whose lines are read when they are needed: in memory, each takes 8 bytes.
 struct StudentLines: Sendable {
   struct Line {
     var image: String
-    /// As `TaskAnswer.text`.
-    var answer: String
+    /// As `TaskAnswer.text`; nil if the reply was invalid.
+    var answer: String?
     var confidence: Double
     /// `Digest.abbreviated`.
     var digest: String
-    var members: JSONValue
+    var content: ContentID
+    private var members: JSONValue
 
     /// - Parameter isDocument: whether the task has a schema.
     init?(_ members: JSONValue, isDocument: Bool) {
       guard case .string(let image) = members["image"], let value = members.member("answer"),
-        case .string(let digest) = members["digest"]
+        case .string(let digest) = members["digest"], let content = ContentID(digest, radix: 16)
       else { return nil }
-      (self.image, self.digest, self.members) = (image, digest, members)
-      answer = String(decoding: value.encoded(indented: false), as: UTF8.self)
-      if !isDocument, case .string(let text) = value { answer = text }
+      self.image = image
+      self.digest = digest
+      self.content = content
+      self.members = members
       confidence = Self.fraction(members["confidence"])
+      if members["invalid"] != nil {
+        answer = nil
+      } else if !isDocument, case .string(let text) = value {
+        answer = text
+      } else {
+        answer = String(decoding: value.encoded(indented: false), as: UTF8.self)
+      }
     }
 
-    var isValid: Bool { members["invalid"] == nil }
+    var isTruncated: Bool { members["truncated"] != nil }
 
     func probability(of choice: String) -> Double {
       Self.fraction(members["probabilities"]?[choice])
     }
 
     private static func fraction(_ value: JSONValue?) -> Double {
-      value.flatMap { Double(String(decoding: $0.encoded(indented: false), as: UTF8.self)) }
-        .map { max(0, min(1, $0)) } ?? 0
+      max(0, min(1, value?.real ?? 0))
     }
   }
 
@@ -42,7 +51,8 @@ struct StudentLines: Sendable {
   private var offsets = [0]
 
   init(_ path: String, isDocument: Bool) throws {
-    (self.path, self.isDocument) = (path, isDocument)
+    self.path = path
+    self.isDocument = isDocument
     file = try FileHandle(forReadingFrom: URL(filePath: path))
     try PredictionFile.forEachLine(of: path) { _, line, _ in
       offsets.append(offsets[offsets.count - 1] + line.count + 1)
@@ -60,5 +70,23 @@ struct StudentLines: Sendable {
       else { throw ComdError.failed("\(path):\(index + 1): not a prediction; delete the file") }
       return line
     }
+  }
+
+  /// Reads all lines.
+  ///
+  /// - Parameter scaling: the Platt scaling to undo, if any.
+  func predictions(recallClasses: [String], undoing scaling: PlattScaling?) throws
+    -> PredictedFolder
+  {
+    var folder = PredictedFolder(recallClasses: recallClasses)
+    for index in 0..<count {
+      try Task.checkCancellation()
+      let line = try self[index]
+      let confidence = scaling?.inverse(line.confidence) ?? line.confidence
+      folder.append(content: line.content, answer: line.answer, confidence: Float(confidence)) {
+        Float(line.probability(of: $0))
+      }
+    }
+    return folder
   }
 }

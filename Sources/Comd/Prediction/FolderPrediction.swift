@@ -5,6 +5,19 @@ import Foundation
 import JSON
 import Store
 
+/// The files of a folder that got no line in a file of predictions.
+package struct SkippedFiles: Codable, Equatable, Sendable {
+  /// Further images are only counted.
+  static let problemsMax = 100
+
+  /// The images that could not be decoded, or got no valid answer.
+  package var images = 0
+  /// For the first of those, a sentence with the file's path and the reason.
+  package var problems: [String] = []
+  /// The files that are hidden, unreadable or not images.
+  package var otherFiles = 0
+}
+
 /// Predicts the images of a folder that a file does not have yet, in memory that does not depend on
 /// their number. The answers are written in the order of the names, whatever order they come in.
 struct FolderPrediction: Sendable {
@@ -14,18 +27,16 @@ struct FolderPrediction: Sendable {
   private let file: PredictionFile
   private let answered: Int
   let missing: Int
-  /// The indices that the lines of changed images had.
-  let removedLines: [Int]
   /// Entries of the folder that are not images.
-  private let unlisted: Int
+  let unlisted: Int
   private let reporter: Reporter
 
   /// - Parameters:
   ///   - settings: see `PredictionFile`.
   ///   - scratch: a folder for temporary files.
   init(
-    of folder: String, to out: String, settings: [String: String], scratch: String,
-    _ reporter: Reporter
+    of folder: String, to out: String, settings: [String: String],
+    deleted: EarlierPredictions.DeletedImages, scratch: String, _ reporter: Reporter
   ) throws {
     let names = try NameQueue(path: scratch + "/names.sqlite")
     let progress = reporter.progress("listing", unit: "images", total: nil)
@@ -38,43 +49,26 @@ struct FolderPrediction: Sendable {
     }
     if let failure { throw failure }
     for warning in listing.warnings { reporter.warning("\(warning)") }
-    var (answered, lines, changed, example) = (0, 0, [Int](), "")
-    // Renaming a file, or copying one with its date, sets the time of its last status change.
-    let begun =
-      (try? FileManager.default.attributesOfItem(atPath: out + ".settings"))
-      .flatMap { ($0[.modificationDate] as? Date)?.timeIntervalSince1970 } ?? 0
-    file = try PredictionFile(out, settings: settings) { name, line in
-      defer { lines += 1 }
-      let path = folder + "/" + name
-      if let digest = line["digest"], !name.contains("../"), Double(changeTime(path) + 1) >= begun,
-        let now = try? InputImage(file: path),
-        now.digest.json != digest
-      {
-        changed.append(lines)
-        example = name
-        return false
-      }
-      if try names.remove(name) { answered += 1 }
-      return true
-    }
+    var file = try PredictionFile(out, settings: settings)
+    answered = try EarlierPredictions.reconcile(
+      &file, with: folder, unanswered: names, deleted: deleted, reporter)
     if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
-    if !changed.isEmpty {
-      reporter.warning(
-        "\(changed.count) images, such as \(example), have changed since they were "
-          + "answered; their lines in \(out) are replaced")
-    }
-    removedLines = changed
-    (self.folder, self.out, self.names, self.reporter) = (folder, out, names, reporter)
-    (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
+    self.file = file
+    self.folder = folder
+    self.out = out
+    self.names = names
+    self.reporter = reporter
+    missing = listed - answered
+    unlisted = listing.files - listed
   }
 
   /// - Parameter samplesFirst: ask about a few random images until one gets an answer. The first of
   ///   a folder may be alike, or have failed last time, and make a healthy endpoint seem to fail.
-  func run(_ predictor: Predictor, samplesFirst: Bool = false) async throws {
+  func run(_ predictor: Predictor, samplesFirst: Bool = false) async throws -> SkippedFiles {
     try await predictor.model.prepare()
     let sample = samplesFirst ? try names.sample(10) : []
     let progress = reporter.progress("predicting", unit: "images", total: missing)
-    var tally = Tally()
+    var tally = Tally(skipped: SkippedFiles(otherFiles: unlisted))
     typealias Ended = (name: String, result: Result<Prediction, ComdError>)
     try await withThrowingTaskGroup(of: (Int?, Ended).self) { group in
       for name in sample {
@@ -115,11 +109,12 @@ struct FolderPrediction: Sendable {
       }
     }
     progress.finish(tally.images)
-    if tally.skipped == tally.images, answered == 0 {
+    if tally.skipped.images == tally.images, answered == 0 {
       throw ComdError.failed("no image got an answer")
     }
     await predictor.finish()
     conclude(tally, hasFallback: predictor.hasFallback)
+    return tally.skipped
   }
 
   private func conclude(_ tally: Tally, hasFallback: Bool) {
@@ -132,30 +127,28 @@ struct FolderPrediction: Sendable {
           + "\(out). To ask the teacher again, delete their lines and rerun the command")
     }
     let teacher = hasFallback ? ", \(tally.fromTeacher) of them the teacher's" : ""
+    let skipped = tally.skipped.images
     reporter.info(
-      "wrote \(tally.images - tally.skipped) answers to \(out)\(teacher); skipped \(tally.skipped) "
-        + "images" + (unlisted > 0 ? " and \(unlisted) other files" : ""))
+      "wrote \(tally.images - skipped) answers to \(out)\(teacher); skipped \(skipped) images"
+        + (unlisted > 0 ? " and \(unlisted) other files" : ""))
   }
 }
 
-/// In seconds; 0 if there is no such file.
-private func changeTime(_ path: String) -> Int {
-  var status = stat()
-  return stat(path, &status) == 0 ? status.st_ctim.tv_sec : 0
-}
-
 private struct Tally {
-  /// Further skipped images are only counted.
-  private static let loggedMax = 100
-
-  var (images, skipped, truncated, fromTeacher, marked) = (0, 0, 0, 0, 0)
+  var skipped: SkippedFiles
+  var images = 0
+  var truncated = 0
+  var fromTeacher = 0
+  var marked = 0
 
   mutating func add(_ result: Result<Prediction, ComdError>, _ reporter: Reporter) {
     images += 1
     switch result {
     case .failure(let problem):
-      skipped += 1
-      if skipped <= Self.loggedMax { reporter.warning("skipped \(problem)") }
+      skipped.images += 1
+      guard skipped.images <= SkippedFiles.problemsMax else { return }
+      skipped.problems.append("\(problem)")
+      reporter.warning("skipped \(problem)")
     case .success(let prediction):
       truncated += prediction.isTruncated ? 1 : 0
       fromTeacher += prediction.source == .teacher ? 1 : 0

@@ -2,69 +2,134 @@ import Domain
 import Executors
 import Foundation
 import JSON
+import Tasks
 
 /// The output of `comd predict`, which is appended to, so that an interrupted command can resume.
 ///
 /// A file beside it has the settings of its answers: those of different models or prompts are never
 /// mixed.
 struct PredictionFile: Sendable {
-  private let path: String
-  private var file: FileHandle
+  /// A change to a line.
+  enum Edit {
+    case remove
+    case rename(image: String)
+  }
 
-  /// - Parameters:
-  ///   - settings: by the names that users know them by.
-  ///   - answered: called with the image and the members of each line, which is removed unless it
-  ///     returns true.
+  /// The one entry of the settings file that does not describe the answers.
+  private static let verifiedLinesKey = "verified_lines"
+
+  let path: String
+  private var file: FileHandle
+  private let settings: [String: String]
+  private(set) var verifiedLines = VerifiedLines()
+
+  /// Opens or creates the file, and locks it. The rest of an interrupted write is removed.
+  ///
+  /// - Parameter settings: by the names that users know them by.
   /// - Throws: `ComdError` if the file is in use, or has other answers or other content.
-  init(_ path: String, settings: [String: String], answered: (String, JSONValue) throws -> Bool)
-    throws
-  {
+  init(_ path: String, settings: [String: String]) throws {
     self.path = path
+    self.settings = settings
     try requireRegularOrAbsent("--out", path)
+    try requireRegularOrAbsent("--out", path + ".settings")
     file = try openToAppend(path)
     guard flock(file.fileDescriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
       throw ComdError.failed("another process is writing \(path); wait for it, or stop it")
     }
-    let size = try file.seekToEnd()
-    let settingsPath = path + ".settings"
-    guard size > 0 else {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-      try write(encoder.encode(settings), toFile: settingsPath)
+    guard try file.seekToEnd() > 0 else {
+      try writeSettings()
       return
     }
     let remedy = "delete it, or choose another --out"
     guard let text = FileManager.default.contents(atPath: settingsPath),
-      let before = try? JSONDecoder().decode([String: String].self, from: text)
+      var before = try? JSONDecoder().decode([String: String].self, from: text)
     else { throw ComdError.invalidInput("\(path) exists, but \(settingsPath) does not; \(remedy)") }
+    let verified = before.removeValue(forKey: Self.verifiedLinesKey)
+    verifiedLines = verified.flatMap(VerifiedLines.init) ?? VerifiedLines()
     let changed = Set(settings.keys).union(before.keys).filter { before[$0] != settings[$0] }
       .sorted()
     guard changed.isEmpty else {
       throw ComdError.invalidInput(
         "\(path) was written with other settings (\(changed.joined(separator: ", "))); \(remedy)")
     }
-    var (stale, end) = (Set<Int>(), 0)
-    try Self.forEachLine(of: path) { number, line, isWhole in
-      let value = try? JSONParser.parse(Array(line), .strict)
-      if let value, case .string(let name) = value["image"] {
-        if try !answered(name, value) { stale.insert(number) }
-        if !isWhole { try file.write(contentsOf: Data("\n".utf8)) }
-      } else if !isWhole {
-        // A write was interrupted.
-        try file.truncate(atOffset: UInt64(end))
+    try completeLastLine()
+  }
+
+  private var settingsPath: String { path + ".settings" }
+
+  private func writeSettings() throws {
+    var entries = settings
+    if verifiedLines.count > 0 { entries[Self.verifiedLinesKey] = verifiedLines.description }
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+    try write(encoder.encode(entries), toFile: settingsPath)
+  }
+
+  mutating func setVerifiedLines(_ lines: VerifiedLines) throws {
+    guard lines != verifiedLines else { return }
+    verifiedLines = lines
+    try writeSettings()
+  }
+
+  /// Ends a last prediction that lacks its line break, or removes a part of one.
+  private func completeLastLine() throws {
+    var start = 0
+    try Self.forEachLine(of: path) { _, line, isWhole in
+      if isWhole {
+        start += line.count + 1
+      } else if Self.prediction(in: line) != nil {
+        try file.write(contentsOf: Data("\n".utf8))
+      } else {
+        try file.truncate(atOffset: UInt64(start))
+      }
+    }
+  }
+
+  private static func prediction(in line: ArraySlice<UInt8>) -> (image: String, JSONValue)? {
+    guard let members = try? JSONParser.parse(Array(line), .strict),
+      case .string(let image) = members["image"]
+    else { return nil }
+    return (image, members)
+  }
+
+  /// Reads the predictions in their order. Lines are numbered from 1, and empty ones are skipped.
+  ///
+  /// - Throws: also `ComdError.invalidInput` for a line that is not a prediction.
+  func forEachPrediction(_ visit: (_ line: Int, _ image: String, JSONValue) throws -> Void) throws {
+    try Self.forEachLine(of: path) { number, line, _ in
+      if let (image, members) = Self.prediction(in: line) {
+        try visit(number, image, members)
       } else if !line.allSatisfy({ $0 == UInt8(ascii: "\r") }) {
         throw ComdError.invalidInput("\(path):\(number): not a prediction; remove the line")
       }
-      end += line.count + 1
     }
-    if stale.isEmpty { return }
-    let (target, partial) = (resolved(path), resolved(path) + "." + UUID().uuidString)
+  }
+
+  /// Replaces the file atomically by a copy with these changes.
+  ///
+  /// - Parameter edits: by the number of their line.
+  mutating func apply(_ edits: [Int: Edit]) throws {
+    if edits.isEmpty { return }
+    let target = resolved(path)
+    let partial = target + "." + UUID().uuidString
+    defer { unlink(partial) }
     var status = stat()
     fstat(file.fileDescriptor, &status)
     let copy = try openToAppend(partial, mode: status.st_mode & 0o777)
     flock(copy.fileDescriptor, LOCK_EX)
     try Self.forEachLine(of: path) { number, line, _ in
-      if !stale.contains(number) { try copy.write(contentsOf: line + "\n".utf8) }
+      switch edits[number] {
+      case nil:
+        try copy.write(contentsOf: line + "\n".utf8)
+      case .remove:
+        break
+      case .rename(let name):
+        guard case .object(var members)? = Self.prediction(in: line)?.1 else { return }
+        for index in members.indices where members[index].name == "image" {
+          members[index].value = .string(name)
+        }
+        try copy.appendLine(.object(members), to: path)
+      }
     }
     try copy.synchronize()
     guard rename(partial, target) == 0 else { throw FileError(path, errno) }
@@ -106,4 +171,6 @@ extension Digest {
   /// As files of answers have it: enough to notice that an image has changed.
   var abbreviated: String { String(hex.prefix(16)) }
   var json: JSONValue { .string(abbreviated) }
+  /// The bytes of `abbreviated` as a number.
+  var contentID: ContentID { bytes.prefix(8).reduce(0) { $0 << 8 | ContentID($1) } }
 }

@@ -57,8 +57,7 @@ package struct PredictionPlan: Sendable {
   private let reporter: Reporter
   /// Whether an image gets a line even if the reply about it is invalid.
   var keepsInvalid = false
-  /// Receives the indices that the lines of changed images had, when they have been removed.
-  var onRemovedLines: @Sendable ([Int]) throws -> Void = { _ in }
+  var deletedImages = EarlierPredictions.DeletedImages.keepLines
 
   package init(
     _ named: Teacher, asked request: Request = Request(), options: InferenceOptions,
@@ -124,7 +123,9 @@ package struct PredictionPlan: Sendable {
   }
 
   /// Appends a line to `out` for each image of the folder that it does not have yet.
+  @discardableResult
   package func predict(folder images: String, to out: String, on placement: Placement) async throws
+    -> SkippedFiles
   {
     if let kept = fallback?.options.answersFile, resolved(kept) == resolved(out) {
       throw ComdError.invalidInput("--teacher-answers and --out have to be different files")
@@ -132,9 +133,9 @@ package struct PredictionPlan: Sendable {
     let scratch = try makeScratchFolder("predict")
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     let folder = try FolderPrediction(
-      of: images, to: out, settings: settings(images), scratch: scratch, reporter)
-    if !folder.removedLines.isEmpty { try onRemovedLines(folder.removedLines) }
-    if folder.missing == 0 { return }
+      of: images, to: out, settings: settings(images), deleted: deletedImages, scratch: scratch,
+      reporter)
+    if folder.missing == 0 { return SkippedFiles(otherFiles: folder.unlisted) }
     switch (model, placement) {
     case (.endpoint(let endpoint, let amount, let maxRequests), _):
       let budget = Budget(
@@ -142,17 +143,18 @@ package struct PredictionPlan: Sendable {
         requestsMax: maxRequests)
       let client = try budget.client(of: endpoint) { reporter.warning($0) }
       let backend = budget.backend(client, as: .teacher)
-      try await backend.watching(client, reporter) {
+      let skipped = try await backend.watching(client, reporter) {
         try await folder.run(predictor(on: backend), samplesFirst: true)
       }
       await backend.reportCost(at: endpoint.price, reporter)
-    case (.local, .thisProcess): try await predict(folder, on: load())
+      return skipped
+    case (.local, .thisProcess): return try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
       let cluster = try PredictionCluster(
         modelFiles: files(of: path), at: ClusterSettings.load(file: config).coordinator,
         keysFolder: keysFolder(beside: config), folder: scratch + "/run",
         log: reporter.serviceLog("coordinator"))
-      try await predict(folder, on: cluster, while: cluster.run)
+      return try await predict(folder, on: cluster, while: cluster.run)
     case (.local(let path), .localWorkers(let count)):
       let local = LocalCluster(
         folder: scratch + "/run", workers: .processes(count),
@@ -162,7 +164,7 @@ package struct PredictionPlan: Sendable {
       let cluster = try PredictionCluster(
         modelFiles: files(of: path), at: local.prepare(addresses),
         keysFolder: local.keysFolder, folder: local.folder, log: reporter.serviceLog("coordinator"))
-      try await predict(folder, on: cluster) {
+      return try await predict(folder, on: cluster) {
         try await local.run { onListening in
           onListening(cluster.endpoints.control, cluster.endpoints.bulk)
           try await cluster.run()
@@ -182,19 +184,20 @@ package struct PredictionPlan: Sendable {
   }
 
   private func predict(_ folder: FolderPrediction, on backend: any Backend, identity: Digest? = nil)
-    async throws
+    async throws -> SkippedFiles
   {
     let stored = try withStoredFeatures(backend)
-    try await folder.run(predictor(on: stored ?? backend, identity: identity))
+    let skipped = try await folder.run(predictor(on: stored ?? backend, identity: identity))
     if let hits = await stored?.hits, hits > 0 {
       reporter.info("the features of \(hits) images were reused from the student's run")
     }
+    return skipped
   }
 
   private func predict(
     _ folder: FolderPrediction, on cluster: PredictionCluster,
     while serve: @escaping @Sendable () async throws -> Void
-  ) async throws {
+  ) async throws -> SkippedFiles {
     try await race(
       { try await predict(folder, on: cluster, identity: cluster.model) },
       {

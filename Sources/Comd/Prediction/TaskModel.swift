@@ -43,8 +43,12 @@ actor TaskModel {
   }
 
   /// Like `answer`, but the answer is nil if the reply is not of the task's type.
-  nonisolated func attempt(_ image: InputImage) async throws -> (TaskAnswer?, GenerationResult) {
-    let reply = try await ask(about: image)
+  ///
+  /// - Parameter repetition: the request's seed. With a new one, a stored reply is not reused.
+  nonisolated func attempt(_ image: InputImage, repetition: Int = 0) async throws -> (
+    TaskAnswer?, GenerationResult
+  ) {
+    let reply = try await ask(about: image, seed: UInt64(repetition))
     // Without probabilities there is nothing to correct, and calibration would be paid for in vain.
     let prior = reply.choiceLogprobs.isEmpty ? nil : try await prior()
     let answer = task.answer(in: reply, prior: prior)
@@ -90,14 +94,17 @@ actor TaskModel {
     }
   }
 
-  private nonisolated func ask(about image: InputImage) async throws -> GenerationResult {
+  private nonisolated func ask(about image: InputImage, seed: UInt64 = 0) async throws
+    -> GenerationResult
+  {
     if prompt.template == .messages {
       // An endpoint might bill an answer about the intact part of a corrupt image.
       do { _ = try Image.decode(image.read(), name: image.name, downTo: 1) } catch {
         throw ComdError.unanswered("\(error)")
       }
     }
-    let request = prompt.request(about: image.digest, to: identity)
+    var request = prompt.request(about: image.digest, to: identity)
+    request.sampling.seed = seed
     return try await backend.answer(request, images: [image]).result(about: image)
   }
 

@@ -71,16 +71,7 @@ package actor ReviewSession {
     guard let answers = try RunAnswers.read(from: store) else {
       throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")
     }
-    let path = folder + "/review.json"
-    try requireRegularOrAbsent("the run", path)
-    do {
-      state =
-        try FileManager.default.contents(atPath: path).map {
-          try JSONDecoder().decode(ReviewState.self, from: $0)
-        } ?? ReviewState()
-    } catch {
-      throw ComdError.failed("\(path) is damaged; to start again, delete it")
-    }
+    state = try ReviewState(run: folder)
     self.task = task.knowingWords(of: answers.validation.compactMap(\.teacher))
     (self.folder, self.answers, self.card, self.reporter) = (folder, answers, card, reporter)
   }

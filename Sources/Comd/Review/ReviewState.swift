@@ -62,6 +62,29 @@ struct ReviewState: Codable, Sendable {
   }
 }
 
+extension ReviewState {
+  /// Reads a run's review; it is empty if the run has none.
+  init(run folder: String) throws {
+    let path = folder + "/review.json"
+    try requireRegularOrAbsent("the run", path)
+    guard let data = FileManager.default.contents(atPath: path) else {
+      self.init()
+      return
+    }
+    do {
+      self = try JSONDecoder().decode(Self.self, from: data)
+    } catch {
+      throw ComdError.failed("\(path) is damaged; to start again, delete it")
+    }
+  }
+
+  /// The images about which both answers were found wrong, and no label was given.
+  var rejectedImages: Set<ContentID> {
+    let rejections = decisions.filter { !$0.teacherIsRight && !$0.studentIsRight }
+    return Set(rejections.filter { $0.label == nil }.map(\.image.digest.contentID))
+  }
+}
+
 extension RunAnswers.Image {
   /// Whether the page shows the teacher's answer first. It is the same after a reload.
   var showsTeacherFirst: Bool { digest.bytes[31].isMultiple(of: 2) }

@@ -71,7 +71,7 @@ struct Predict: AsyncParsableCommand {
     let placement: PredictionPlan.Placement =
       workers.map { .localWorkers($0) } ?? cluster.map { .cluster(config: $0) } ?? .thisProcess
     do {
-      try await untilStopped { try await plan.predict(folder: images, to: out, on: placement) }
+      try await untilStopped { _ = try await plan.predict(folder: images, to: out, on: placement) }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")
     }

@@ -1,8 +1,10 @@
 /// How many answers the run of `comd label` asks for. These decisions affect what labeling costs,
 /// but never whether its certificate holds. They were measured in docs/log/labeling.md.
 public enum LabelingPlan {
-  /// The most images that a classifier selects from, and its most iterations.
-  public static let (candidates, iterations) = (10_000, 20)
+  /// The most images that a classifier selects from.
+  public static let candidates = 10_000
+  /// The most iterations in which it selects.
+  public static let iterations = 20
 
   /// The requests for the validation set and the first training images, all of them random.
   ///
