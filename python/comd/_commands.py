@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from comd._datasets import SUFFIXES, DatasetError, ExportedDataset, export_dataset, row_of
+from comd._datasets import DatasetError, ExportedDataset, export_dataset, row_of
+from comd._folders import is_dataset
 from comd._process import call, flags
 from comd._results import Prediction, Report
 
@@ -141,10 +142,8 @@ def task_options(
 ) -> dict[str, object]:
     """Returns the options for a task. A schema that is not a file is written to `folder`."""
     if choices is not None and not isinstance(choices, str):
-        choices = list(map(str, choices))
-        if any("," in choice for choice in choices):
-            raise ValueError("a choice has a comma: rename it, or use a schema with an enum")
-        choices = ",".join(choices)
+        # The program reads a line of CSV, and keeps a name in quotes as it is.
+        choices = ",".join('"' + str(choice).replace('"', '""') + '"' for choice in choices)
     if isinstance(schema, Mapping):
         text = json.dumps(dict(schema), indent=2).encode()
         # Named by content, so that another schema cannot replace that of a started run.
@@ -152,23 +151,6 @@ def task_options(
         folder.mkdir(0o700, parents=True, exist_ok=True)
         schema.write_bytes(text)
     return {"prompt": prompt, "choices": choices, "schema": schema}
-
-
-def is_dataset(images: object) -> bool:
-    """Whether this is anything but a folder of images, which may have Parquet files of labels."""
-    if not isinstance(images, str | os.PathLike):
-        return True
-    path = Path(images).expanduser()
-    has_parquet, listed = path.suffix == ".parquet", set()
-    for folder, subfolders, files in os.walk(path, followlinks=True):
-        if (real := os.path.realpath(folder)) in listed:
-            subfolders.clear()
-        listed.add(real)
-        suffixes = {Path(file).suffix.lower()[1:] for file in files}
-        if suffixes & {*SUFFIXES.values(), "jpeg", "jfif", "tiff", "heif"}:
-            return False
-        has_parquet |= "parquet" in suffixes
-    return has_parquet
 
 
 def export_images(source: StrPath | Dataset | IterableDataset, folder: Path) -> ExportedDataset:

@@ -40,7 +40,7 @@ def executable() -> Path:
 
 
 def flags(options: Mapping[str, object]) -> Iterator[str]:
-    """Spells keyword arguments as options. None and False are omitted."""
+    """Spells keyword arguments as options. None and False are omitted, and a dict is JSON."""
     for name, given in options.items():
         flag = "--" + name.replace("_", "-")
         if given is False and name == "calibration":  # the only flag that is on by default
@@ -51,6 +51,8 @@ def flags(options: Mapping[str, object]) -> Iterator[str]:
         for value in given if isinstance(given, list | tuple) else [given]:
             if value is True:
                 yield flag
+            elif isinstance(value, Mapping):
+                yield f"{flag}={json.dumps(dict(value))}"
             elif value is not None and value is not False:
                 yield f"{flag}={os.fspath(value) if isinstance(value, os.PathLike) else value}"
 

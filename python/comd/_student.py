@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import io
 import json
+import multiprocessing
 import os
 import subprocess
 import threading
+import uuid
 import weakref
 from collections.abc import Iterable, Iterator
-from typing import IO, TYPE_CHECKING, Any, TypeAlias, cast, overload
+from typing import IO, TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast, overload
 
 from comd._process import ComdError, failure, flags, relay_log, start
 from comd._results import Prediction
@@ -19,7 +22,9 @@ from comd._results import Prediction
 if TYPE_CHECKING:
     from PIL.Image import Image
 
-    ImageInput: TypeAlias = str | os.PathLike[str] | bytes | bytearray | memoryview | Image
+    ImageInput: TypeAlias = (
+        str | os.PathLike[str] | bytes | bytearray | memoryview | IO[bytes] | Image
+    )
 
 # Images that are sent before their answers are read: enough for a full batch, and fewer than the
 # program accepts, so that neither side blocks the other.
@@ -48,7 +53,29 @@ def load(model: str | os.PathLike[str], **options: Any) -> Student:
     Raises:
         ComdError: the options are invalid, or the model is not the student of a task.
     """
-    return Student(["serve", "--stdio", *flags(options), "--", os.path.expanduser(model)])
+    arguments = ("serve", "--stdio", *flags(options), "--", os.path.expanduser(model))
+    folder = os.getcwd()
+    server = Server(arguments, folder)
+    choices = server.task["choices"]
+    source = Source(
+        arguments,
+        folder,
+        prompt=server.task["prompt"],
+        choices=None if choices is None else tuple(choices),
+        load_id=uuid.uuid4(),
+    )
+    return Student(source, server)
+
+
+class Source(NamedTuple):
+    """What it takes to load a student again, also in another process."""
+
+    arguments: tuple[str, ...]
+    folder: str
+    prompt: str
+    choices: tuple[str, ...] | None
+    # Tells two calls of `load` apart: the model's files may have changed between them.
+    load_id: uuid.UUID
 
 
 class Student:
@@ -58,19 +85,22 @@ class Student:
     block, or with this object. A call after that, after an interruption, or in a forked process
     loads it again.
 
+    A student can be pickled, for example by `multiprocessing.Pool.map`. The pickle has the model's
+    path and the options, and not the weights. Each process loads the model at its first call.
+
     Attributes:
         prompt: what is asked about every image.
         choices: the allowed answers; None for free text or JSON.
     """
 
-    def __init__(self, arguments: list[str]) -> None:
-        self._arguments, self._folder = arguments, os.getcwd()
+    def __init__(self, source: Source, server: Server | None) -> None:
+        self._source = source
         # By process: a lock that another thread held during a fork is never released.
         self._locks: dict[int, threading.RLock] = {}
         self._caller = 0  # the process that is in a call
-        self._server = Server(arguments, self._folder)
-        self.prompt: str = self._server.task["prompt"]
-        self.choices: list[str] | None = self._server.task["choices"]
+        self._server = server
+        self.prompt: str = source.prompt
+        self.choices: list[str] | None = None if source.choices is None else list(source.choices)
 
     @overload
     def __call__(self, images: ImageInput) -> Prediction: ...
@@ -80,7 +110,8 @@ class Student:
         """Answers one image, or many in batches.
 
         Args:
-            images: a path, the bytes of an image file, or a PIL image; or an iterable of these.
+            images: a path, the bytes of an image file, a file object in binary mode, or a PIL
+                image; or an iterable of these.
 
         Returns:
             One prediction, or a list in the order of the images. `Prediction.image` is the path,
@@ -98,8 +129,8 @@ class Student:
         with self._locks.setdefault(os.getpid(), threading.RLock()):
             if self._caller == os.getpid():
                 raise RuntimeError("the iterable of images calls the same student: pass a list")
-            if not self._server.is_usable():
-                self._server = Server(self._arguments, self._folder)
+            if self._server is None or not self._server.is_usable():
+                self._server = Server(self._source.arguments, self._source.folder)
             try:
                 self._caller = os.getpid()
                 predictions = self._server.predict([images] if is_single else images)
@@ -109,7 +140,11 @@ class Student:
 
     def close(self) -> None:
         """Frees the model."""
-        self._server.close()
+        if self._server is not None:
+            self._server.close()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return unpickled, (self._source,)
 
     def __enter__(self) -> Student:
         return self
@@ -118,13 +153,24 @@ class Student:
         self.close()
 
     def __repr__(self) -> str:
-        return f"Student({self._arguments[-1]!r}, prompt={self.prompt!r})"
+        return f"Student({self._source.arguments[-1]!r}, prompt={self.prompt!r})"
+
+
+def unpickled(source: Source) -> Student:
+    is_worker = multiprocessing.parent_process() is not None
+    return worker_student(source) if is_worker else Student(source, server=None)
+
+
+@functools.lru_cache(maxsize=1)
+def worker_student(source: Source) -> Student:
+    """A pool pickles the student again for every task, so its worker keeps the latest one."""
+    return Student(source, server=None)
 
 
 class Server:
     """A process of `comd serve --stdio`. It exits when its input is closed, also if Python dies."""
 
-    def __init__(self, arguments: list[str], folder: str) -> None:
+    def __init__(self, arguments: tuple[str, ...], folder: str) -> None:
         # In its own session, so that Ctrl-C at a prompt does not end it.
         self.process = start(
             arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, is_detached=True
@@ -223,13 +269,14 @@ def stop(process: subprocess.Popen[bytes], log: threading.Thread, owner: int) ->
 def is_image(value: object) -> bool:
     # PIL is optional, so its class is not imported.
     is_encoded = isinstance(value, str | os.PathLike | bytes | bytearray | memoryview)
-    return is_encoded or hasattr(value, "getexif")
+    return is_encoded or hasattr(value, "getexif") or hasattr(value, "read")
 
 
 def request(image: Any) -> tuple[dict[str, Any], bytes | memoryview]:
     """Returns the header of a request about this image, and the bytes that follow it."""
     if not is_image(image):
-        raise TypeError(f"expected a path, bytes or a PIL image, got {type(image).__name__}")
+        kind = type(image).__name__
+        raise TypeError(f"expected a path, bytes, a file object or a PIL image, got {kind}")
     if isinstance(image, str | os.PathLike):
         path = os.path.abspath(os.path.expanduser(os.fsdecode(image)))
         try:
@@ -237,8 +284,23 @@ def request(image: Any) -> tuple[dict[str, Any], bytes | memoryview]:
             return {"path": path}, b""
         except UnicodeEncodeError:
             raise ValueError(f"{path!r} is not UTF-8: pass the file's bytes") from None
-    content = encoded(image) if hasattr(image, "getexif") else bytes(image)
+    content: bytes | memoryview
+    if hasattr(image, "getexif"):
+        content = encoded(image)
+    elif hasattr(image, "read"):
+        content = content_of(image)
+    else:
+        content = bytes(image)
     return {"bytes": len(content)}, content
+
+
+def content_of(file: Any) -> bytes:
+    """Reads a file object from its start, as Pillow does: it may just have been written."""
+    if isinstance(file, io.TextIOBase):
+        raise TypeError("the file is open in text mode: open an image with mode 'rb'")
+    with contextlib.suppress(AttributeError, OSError):  # a stream is read from where it is
+        file.seek(0)
+    return bytes(file.read())
 
 
 def encoded(image: Image) -> memoryview:

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import comd
 import launcher
-from comd._commands import is_dataset
 from comd._datasets import confined
-from comd._process import parse_log
+from comd._folders import is_dataset
+from comd._process import flags, parse_log
 from support import CHOICES, PROMPT, TASK, TaskTestCase, needs
 
 
@@ -27,9 +27,36 @@ class CommandTests(TaskTestCase):
                 comd.run(**TASK | options)
             self.assertEqual(caught.exception.returncode, 2)
 
-    def test_a_choice_is_not_split_at_its_comma(self):
-        with self.assertRaisesRegex(ValueError, "comma"):
-            comd.run(**TASK | {"choices": ["sand, dry", "water"]})
+    def test_the_names_of_choices_arrive_unchanged(self):
+        names = ["-1", "sand, dry", '5" of water', '"grass"']
+        os.mkdir("one")
+        shutil.copy("photos/000.png", "one")
+        task = {"prompt": PROMPT, "choices": names, "calibration": False}
+        [prediction] = comd.predict("teacher", "one", out="a.jsonl", **task)
+        self.assertEqual(list(prediction.probabilities), names)
+
+    def test_a_dict_is_passed_as_json(self):
+        options = {"teacher_extra_body": {"seed": None, "store": False}}
+        self.assertEqual(
+            list(flags(options)), ['--teacher-extra-body={"seed": null, "store": false}']
+        )
+
+    def test_illustrations_do_not_hide_a_dataset_and_labels_do_not_hide_images(self):
+        def write_table(column):
+            metadata = bytes([len(column)]) + column
+            trailer = len(metadata).to_bytes(4, "little") + b"PAR1"
+            Path("data/train.parquet").write_bytes(bytes(100_000) + metadata + trailer)
+
+        os.mkdir("data")
+        write_table(b"label")
+        shutil.copy("photos/000.png", "data")
+        with self.assertWarnsRegex(UserWarning, "without the 1 image files"):
+            self.assertTrue(is_dataset("data"))
+        shutil.copy("photos/001.png", "data")
+        self.assertFalse(is_dataset("data"))
+        write_table(b"bytes")
+        with self.assertWarnsRegex(UserWarning, "without the 2 image files"):
+            self.assertTrue(is_dataset("data"))
 
     def test_several_values_for_one_option_are_refused(self):
         with self.assertRaisesRegex(TypeError, "prompt takes one value"):

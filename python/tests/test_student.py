@@ -4,7 +4,9 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import io
+import multiprocessing
 import os
+import pickle
 import signal
 import subprocess
 import tempfile
@@ -14,6 +16,11 @@ from pathlib import Path
 import comd
 import launcher
 from support import CHOICES, PROMPT, TASK, needs
+
+
+def server_process(student):
+    student([])
+    return student._server.process.pid
 
 
 class StudentTests(unittest.TestCase):
@@ -26,6 +33,7 @@ class StudentTests(unittest.TestCase):
         cls.model = comd.run(**TASK).student
         cls.expected = comd.predict(cls.model, "new-photos", out="answers.jsonl")
         cls.paths = [Path("new-photos", prediction.image) for prediction in cls.expected]
+        cls.first_image = cls.paths[0].read_bytes()
 
     def setUp(self):
         self.student = self.enterContext(comd.load(self.model, threads=1))
@@ -46,6 +54,25 @@ class StudentTests(unittest.TestCase):
         self.assertEqual(one, dataclasses.replace(self.expected[3], image=str(self.paths[3])))
         self.assertEqual(self.student([]), [])
         self.assertIs(self.student._server.process, process)
+
+    def test_a_file_object_gets_the_answer_of_its_file(self):
+        written = io.BytesIO()
+        written.write(self.paths[1].read_bytes())
+        with self.paths[0].open("rb") as opened:
+            self.assert_same([self.student(opened)], self.expected[:1])
+            self.assert_same(self.student([opened, written]), self.expected[:2])
+        with self.paths[0].open() as text, self.assertRaisesRegex(TypeError, "text mode"):
+            self.student(text)
+
+    def test_a_pickled_student_gives_the_same_answers_in_any_process(self):
+        with contextlib.chdir("/"), pickle.loads(pickle.dumps(self.student)) as copy:
+            self.assertEqual((copy.prompt, copy.choices), (PROMPT, CHOICES))
+            self.assert_same([copy(self.first_image)], self.expected[:1])
+        for method in ("fork", "spawn"):
+            with multiprocessing.get_context(method).Pool(1) as pool:
+                self.assert_same(pool.map(self.student, self.paths[:4]), self.expected[:4])
+                processes = pool.map(server_process, [self.student] * 2, chunksize=1)
+                self.assertEqual(processes[0], processes[1])
 
     @needs("PIL")
     def test_a_pil_image_gets_the_answer_of_its_file(self):
