@@ -113,6 +113,21 @@ final class StatusServerTests {
     #expect(try await page.ask("/review/undo", key: page.key, body: "{}") == (200, "undo 2"))
   }
 
+  @Test("works behind a proxy that serves it below a path, with the key")
+  func pathPrefix() async throws {
+    let page = try await start(server { route, _ in Data(route.utf8) })
+    for (name, file) in pageFiles where !name.hasPrefix("dygraph") {
+      let text = String(decoding: file, as: UTF8.self)
+      #expect(!text.contains(/(href|src)(=|: )["`]\/|fetch\((path|["`]\/)/), "\(name)")
+    }
+    let fields =
+      "Origin: https://hub.example\r\nX-Forwarded-Prefix: /user/ada/proxy/8000\r\n"
+    let undone = try await page.ask(
+      "/review/undo", host: "hub.example", key: page.key, fields: fields, body: "{}")
+    #expect(undone == (200, "undo"))
+    #expect(try await page.ask("/review/state", host: "hub.example", fields: fields).status == 401)
+  }
+
   @Test("omits per-worker series for a thousand workers")
   func series() async throws {
     let page = try await start(server(workers: 1000))

@@ -1,7 +1,7 @@
 // A minimal virtual DOM: elements are plain objects, and only changes are applied to the page.
 
 /**
- * Describes an element: `h("a.small", { href: "/" }, "the run")`.
+ * Describes an element: `h("a.small", { href: "./" }, "the run")`.
  *
  * Attributes that are functions become properties of the element, such as `onclick`. Two of them
  * receive the element and fill it: `made` on creation, `fill` on every render. An element is

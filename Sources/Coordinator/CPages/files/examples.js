@@ -9,7 +9,7 @@ const form = at("choice")
 let asked = null
 
 export const exampleAddress = (id, iteration) =>
-  `/examples?${new URLSearchParams({ ...(iteration && { iteration }), id })}`
+  `./examples?${new URLSearchParams({ ...(iteration && { iteration }), id })}`
 
 /**
  * The judge's position bias: how much the scores differ between the two answer orders.
@@ -97,7 +97,7 @@ function showExamples(found, query) {
       waiting.map(line => h("p", line))]
     : single ? [examples.length ? "" : `Instruction ${query.get("id")} has not been judged yet. `,
       waiting.map(line => h("p", line)),
-      h("a", { href: `/examples?iteration=${iteration}` },
+      h("a", { href: `./examples?iteration=${iteration}` },
         `all instructions of iteration ${iteration}`)]
       : total === 0 ? "No instructions match these filters."
         : `${number(offset + 1)} to ${number(offset + examples.length)} of ${number(total)}`
@@ -106,7 +106,7 @@ function showExamples(found, query) {
   const page = (from, text) => {
     const there = new URLSearchParams(query)
     from > 0 ? there.set("offset", from) : there.delete("offset")
-    return h("a", { href: `/examples?${there}` }, text)
+    return h("a", { href: `./examples?${there}` }, text)
   }
   show(at("examples-pages"), !single && [
     offset > 0 && page(Math.max(0, offset - PAGE), "← previous page"),
@@ -148,7 +148,7 @@ const scores = ({ teacher_first: first, student_first: second }) => h("table",
 
 function choice() {
   const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value))
-  history.replaceState(null, "", `/examples?${query}`)
+  history.replaceState(null, "", `./examples?${query}`)
   open(query)
 }
 

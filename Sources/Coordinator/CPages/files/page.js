@@ -83,9 +83,12 @@ function showKeyForm(isWanted) {
   if (isWanted) at("key").focus()
 }
 
+/** The page's path on comd's server, without the prefix that a proxy may put before it. */
+const route = () => location.pathname.slice(location.pathname.lastIndexOf("/"))
+
 /** Shows the view for the current URL. */
 function open(isFirst) {
-  screen = screens[location.pathname] ?? screens["/"]
+  screen = screens[route()] ?? screens["/"]
   for (const each of Object.values(screens)) each.section.hidden = each !== screen
   for (const link of document.querySelectorAll("header nav a")) {
     const isHere = link.pathname === location.pathname
@@ -97,7 +100,7 @@ function open(isFirst) {
 }
 
 addEventListener("click", event => {
-  const link = event.target.closest?.("a[href^='/']")
+  const link = event.target.closest?.("a[href^='./']")
   if (!link || event.button || event.ctrlKey || event.metaKey || event.shiftKey) return
   event.preventDefault()
   history.pushState(null, "", link.href)

@@ -99,9 +99,9 @@ function slowWorkerCard(status) {
     return [title, isOver(status) ? "All workers have left" : "No workers connected"]
   }
   if (!worker) return [title, "No slow workers", `${count(status.workers.length, "worker")} active`,
-    "/workers", "all workers"]
+    "./workers", "all workers"]
   return [title, `${worker.name}: ${percent(worker.speed)} of median speed`,
-    whySlow(worker, status.workers), `/workers?worker=${encodeURIComponent(worker.name)}`,
+    whySlow(worker, status.workers), `./workers?worker=${encodeURIComponent(worker.name)}`,
     `more about ${worker.name}`]
 }
 
@@ -112,7 +112,7 @@ function regressionCard(report) {
     return [title, "No data yet", "Available after the student's second evaluation."]
   }
   const worse = kinds.filter(kind => kind.worst < 0)
-  return [title, worse[0]?.name ?? "None", worse[0] && describeChange(worse[0]), "/#accuracy",
+  return [title, worse[0]?.name ?? "None", worse[0] && describeChange(worse[0]), "./#accuracy",
     "all categories"]
 }
 
@@ -143,7 +143,7 @@ function positionBiasCard() {
       { key: digest, made: element => loadImage(element, digest, "") }),
     h("a.clipped", { href: exampleAddress(example.id, iteration), dir: "auto" }, example.question),
   ],
-    disagreement(example).words, `/examples?iteration=${iteration}&order=disagreement`,
+    disagreement(example).words, `./examples?iteration=${iteration}&order=disagreement`,
     "all instructions, by position bias"]
 }
 
@@ -151,7 +151,7 @@ function instructionsCard(status) {
   return ["Instructions", `${number(status.tuning_pool)} new in this iteration`,
     `${number(status.cache_pool)} in total. `
       + `Judged: ${number(status.judged)}, of which ${number(status.difficult)} difficult.`,
-    "/examples?difficult=1", "difficult instructions"]
+    "./examples?difficult=1", "difficult instructions"]
 }
 
 function jobs(status) {

@@ -1,6 +1,10 @@
 // The HTTP client. Sends the operator key, if there is one, with every request.
 
-const stored = "comd-key"
+/** Where comd's server is. Behind a proxy, as in JupyterHub, that is a path such as /proxy/8000/. */
+const root = new URL(".", location.href)
+
+// The servers behind one proxy share an origin, and therefore their storage.
+const stored = `comd-key ${root.pathname}`
 
 const handed = new URLSearchParams(location.hash.slice(1)).get("key")
 if (handed) {
@@ -16,9 +20,10 @@ export const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(location.hos
 /** The operator key is missing or invalid. */
 export class KeyRequired extends Error {}
 
+/** `path` is a route of comd's server, such as /status.json. */
 export async function request(path, options = {}) {
   const headers = hasKey() ? { Authorization: `Bearer ${sessionStorage.getItem(stored)}` } : {}
-  const answer = await fetch(path, {
+  const answer = await fetch(new URL(`.${path}`, root), {
     cache: "no-store", signal: AbortSignal.timeout(10_000), ...options, headers })
   if (answer.status === 401) throw new KeyRequired()
   return answer

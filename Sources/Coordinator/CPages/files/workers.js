@@ -89,7 +89,7 @@ function summary(workers, away) {
   ]
 }
 
-const link = name => h("a", { href: `/workers?worker=${encodeURIComponent(name)}` }, name)
+const link = name => h("a", { href: `./workers?worker=${encodeURIComponent(name)}` }, name)
 
 function workerTable(some, all) {
   const hasDropped = all.some(worker => worker.dropped > 0)
@@ -114,7 +114,7 @@ function showChosen({ workers, away = [] }) {
   explain()
   const worker = workers.find(each => each.name === chosen)
   const gone = away.find(each => each.name === chosen)
-  show(panel, h("h2", chosen), h("a.close", { href: "/workers" }, "close"),
+  show(panel, h("h2", chosen), h("a.close", { href: "./workers" }, "close"),
     explained.name === chosen && explained.lines.map(line => h("p", line)),
     worker && isSlow(worker) && h("p", h("strong.worse",
       `Slow: ${percent(worker.speed)} of median speed. `), whySlow(worker, workers)),
