@@ -216,8 +216,15 @@ package func csvCell(_ text: String, isPath: Bool = false, isExact: Bool = false
   if !isExact, text.utf8.contains(where: ";\t\r\n".utf8.contains) {
     text.replace(/([;\t\r\n]"*)([=+@-])/.matchingSemantics(.unicodeScalar)) { $0.1 + " " + $0.2 }
   }
-  if text.utf8.first.map("=+-@\t\r".utf8.contains) == true { text = (isPath ? "./" : " ") + text }
+  if text.utf8.first.map("=+-@\t\r".utf8.contains) == true, !isNumberOrSigns(text) {
+    text = (isPath ? "./" : " ") + text
+  }
   return "\"" + text.replacing("\"", with: "\"\"") + "\""
+}
+
+/// Whether a text such as `-1`, `+0.5`, `--` or `+/-` has nothing that a spreadsheet could run.
+private func isNumberOrSigns(_ text: String) -> Bool {
+  text.wholeMatch(of: /[+-][0-9]*[.,]?[0-9]+([eE][+-]?[0-9]+)?%?|[+\/-]+/) != nil
 }
 
 /// A text from outside, without anything that Markdown would interpret.

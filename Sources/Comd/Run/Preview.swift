@@ -165,8 +165,10 @@ private struct Preview: Sendable {
 
   /// How often each answer was given; for a schema, each value of each field.
   private func distribution(_ answers: [Findings.Answer]) -> Table {
-    var counts = Dictionary(
-      uniqueKeysWithValues: (task.definition.choices?.names ?? []).map { ($0, 0) })
+    // Of many classes, most cannot occur among so few images.
+    let classes = task.definition.choices?.names ?? []
+    let listed = classes.count <= Self.images ? classes : []
+    var counts = Dictionary(uniqueKeysWithValues: listed.map { ($0, 0) })
     for answer in answers {
       for value in answer.answer.map(task.definition.fieldValues) ?? ["(invalid)"] {
         counts[value, default: 0] += 1

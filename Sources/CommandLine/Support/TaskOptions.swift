@@ -1,5 +1,6 @@
 public import ArgumentParser
 import Comd
+import Datasets
 import Foundation
 import Locations
 public import Settings
@@ -9,8 +10,17 @@ import Tasks
 struct TaskOptions: ParsableArguments {
   @Option(help: "The prompt that is asked about every image.")
   var prompt: String?
-  @Option(help: ArgumentHelp("The allowed answers, separated by commas.", valueName: "a,b,c"))
-  var choices: String?
+  // The first name may begin with a minus sign.
+  @Option(
+    parsing: .unconditional,
+    help: ArgumentHelp(
+      #"The allowed answers, as a line of CSV: 'sand,water,"snow, ice"'."#, valueName: "a,b,c"),
+    transform: { ChoiceList(names: try Choices.names(inLine: $0)) })
+  var choices: ChoiceList?
+  @Option(
+    help: ArgumentHelp("A text file with one allowed answer on each line.", valueName: "file"),
+    completion: .file(), transform: { ChoiceList(names: try readNames(inFile: $0)) })
+  var choicesFile: ChoiceList?
   @Option(
     help: ArgumentHelp("A JSON Schema that every answer must match.", valueName: "file"),
     completion: .file())
@@ -26,11 +36,17 @@ struct TaskOptions: ParsableArguments {
   func validate() throws {
     try requireFile("--schema", schema)
     try require("--max-new-tokens", maxTokens, in: 1...100_000)
+    if choices != nil, choicesFile != nil {
+      throw ValidationError("Pass --choices or --choices-file, not both.")
+    }
   }
 
-  var choiceNames: [String]? {
-    choices?.components(separatedBy: ",").map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
-  }
+  var choiceNames: [String]? { (choices ?? choicesFile)?.names }
+}
+
+/// The names in one argument. An option of an array's type would be repeated instead.
+struct ChoiceList {
+  var names: [String]
 }
 
 /// The options of a teacher that is an OpenAI-compatible endpoint, in every command.

@@ -20,7 +20,7 @@ extension ReplyForm {
   /// Follows the prompt, because most servers do not show `response_format` to the model.
   var instruction: String? {
     switch self {
-    case .classification(let names, _): "Answer with one of: " + names.joined(separator: ", ")
+    case .classification(let names, _): "Answer with one of: " + listing(names)
     case .json(let schema): "Answer with a JSON document of this schema: " + schema
     case .text, .scores, .preference, .choice, .features: nil
     }
@@ -39,6 +39,12 @@ extension ReplyForm {
     case .text, .scores, .preference, .choice, .features: return reply
     }
   }
+}
+
+/// Names that are separated by commas. They are quoted if one has a comma of its own.
+private func listing(_ names: [String]) -> String {
+  let needsQuotes = names.contains { $0.contains(",") }
+  return names.map { needsQuotes ? "\"\($0)\"" : $0 }.joined(separator: ", ")
 }
 
 /// The choice in a reply that has more: the only one that is a line of its own; or else the reply

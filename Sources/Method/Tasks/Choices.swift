@@ -6,7 +6,7 @@ public struct Choices: Hashable, Sendable {
     public let description: String
   }
 
-  public static let countRange = 2...200
+  public static let countRange = 2...1_000
 
   /// A full correction favors the rarest words too much: see docs/predict.md.
   static let priorStrength = 0.8
@@ -24,8 +24,10 @@ public struct Choices: Hashable, Sendable {
   /// - Throws: `Invalid` for too few or too many names, an empty or overlong one, or a duplicate.
   public init(_ names: [String]) throws(Invalid) {
     guard Self.countRange.contains(names.count) else {
+      let remedy = names.count < 2 ? "separate them by commas" : "merge classes, or use a schema"
       throw Invalid(
-        description: "expected 2 to \(Self.countRange.upperBound) choices, got \(names.count)")
+        description:
+          "expected 2 to \(Self.countRange.upperBound) choices, got \(names.count); \(remedy)")
     }
     var seen = Set<String>()
     for name in names {

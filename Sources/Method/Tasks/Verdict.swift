@@ -139,6 +139,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var fields: [Agreement] = []
   /// (teacher's class, student's class), in the order of `classes`.
   public var confusion: [[Int]] = []
+  /// With more classes, `confusion` is empty: it would make a report of many megabytes.
+  static let confusionClassesMax = 200
   public var accuracy: Accuracy?
   /// From `comd review`, and the outcome that the verdict had without it.
   public internal(set) var review: Review?
@@ -208,6 +210,7 @@ extension Verdict {
       let own = rows.filter { $0.teacher == name }
       classes.append(agreement(name, own))
       classes[classes.count - 1].examples = training.count { $0 == name }
+      guard names.count <= Self.confusionClassesMax else { continue }
       confusion.append(names.map { other in own.count { $0.student?.text == other } })
     }
     fields = task.fields.map { agreement($0.joined(separator: "."), rows, at: $0) }

@@ -18,8 +18,8 @@ public enum WireLimits {
   /// Tokens of one answer.
   public static let maxTokens = 1 << 20
   public static let stopsMax = 64
-  /// Allowed texts of a constrained reply.
-  public static let choicesMax = 1024
+  /// Allowed texts of a constrained reply. Each of a task's 1,000 classes may have two spellings.
+  public static let choicesMax = 2048
   /// Pooled features of one image.
   public static let featuresMax = 1 << 16
   /// Reports or assignments in one message; `reportMessages` and `parts` split by it.

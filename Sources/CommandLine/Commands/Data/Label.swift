@@ -35,7 +35,9 @@ struct Label: AsyncParsableCommand {
     help: ArgumentHelp(
       "The fraction of the images on which the teacher has to agree.", valueName: "fraction"))
   var agreement = Verdict.fallbackAgreement
+  // A class may begin with a minus sign.
   @Option(
+    parsing: .unconditionalSingleValue,
     help: ArgumentHelp(
       "The fraction of a rare class that has to be found. May be repeated.",
       valueName: "class=fraction"))
