@@ -112,7 +112,9 @@ let package = Package(
     // Reads and validates `cluster.yaml`.
     module(
       "Settings",
-      ["Domain", "ChatTemplates", "Distillation", "Locations", "Schemas", "Tasks", yams],
+      [
+        "Domain", "ChatTemplates", "Distillation", "Formats", "Locations", "Schemas", "Tasks", yams,
+      ],
       settings: strict + unoptimized),
 
     // The paper as pure functions, readers of users' datasets, the scorers.
@@ -419,7 +421,7 @@ let package = Package(
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "ComdTests",
-      dependencies: ["Comd", "Locks", "Settings", "Shapes", "Tasks", "TestSupport"],
+      dependencies: ["Comd", "Formats", "Locks", "Settings", "Shapes", "Tasks", "TestSupport"],
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "CommandLineTests",
@@ -429,7 +431,7 @@ let package = Package(
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
-        "Shapes", "Datasets", "HTTPClient", "Tasks",
+        "Shapes", "Datasets", "HTTPClient", "RecipeFiles", "Tasks",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", "ModelTools",
         arguments, logging,
       ], swiftSettings: strict + unoptimized),

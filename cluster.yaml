@@ -58,6 +58,9 @@ data:
 #   calibration: true                   # correct the teacher's bias toward some choices
 #   resolution: auto                    # of the student: original, pixels, or as in 512:padded
 #   teacher_resolution: auto            # of a local teacher: original, or pixels
+#   pixel_range: auto                   # of 16-bit images, such as 0-4095: docs/pixels.md
+#   alpha: auto                         # blend if it is transparency, or ignore
+#   allow_blank_images: false           # start even if most images are blank
 
 method:
   iterations: 4

@@ -31,6 +31,7 @@ nav:
   - A student for a task:
       - tasks.md
       - classifier.md
+      - pixels.md
       - Batch inference: predict.md
       - Python and Swift: library.md
       - serving.md

@@ -171,7 +171,8 @@ struct ClassifierProber: Prober {
     let model: Digest =
       try (iteration > 1 ? store.value(fact) : nil)
       ?? preparation.publish(pinned: pin) {
-        try Model.classifier(config, from: source, heads: nil).save(folder: $0, precision: .f16)
+        try Model.classifier(config, from: source, heads: nil, pixelMapping: io.task.pixelMapping)
+          .save(folder: $0, precision: .f16)
       }
     try store.setValue(fact, model)
     let weights = try ModelManifest(parsing: store.blobs.read(model)).files
@@ -273,8 +274,10 @@ struct ClassifierProber: Prober {
     var config = extractor.config.keeping(trial.levels)
     (config.headSizes, config.labels) = (heads.sizes, heads.labels)
     let model = try preparation.publish(pinned: nil) {
-      try Model.classifier(config, from: extractor.source, heads: linear)
-        .save(folder: $0, precision: .f16)
+      try Model.classifier(
+        config, from: extractor.source, heads: linear, pixelMapping: io.task.pixelMapping
+      )
+      .save(folder: $0, precision: .f16)
     }
     let prompt = recipe.task.prompt(in: nil, recipe.studentPrecision)
     try store.ledger.keep(

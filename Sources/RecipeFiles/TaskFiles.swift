@@ -22,6 +22,7 @@ extension TaskResults {
     )
     (card.features, card.appearance) = (isFrozen ? probed?.features : nil, plan.appearance)
     card.teacherResolution = settings.endpoints[.teacher]?.imageSide ?? task.limitedSide
+    card.pixelMapping = task.pixelMapping
     return [
       TaskCard.fileName: [UInt8](try RunReport.encoder().encode(card)),
       "README.md": Array(modelCard(verdict).utf8),
@@ -90,7 +91,8 @@ extension TaskResults {
 
           comd predict THIS_FOLDER photos --out answers.jsonl
           comd serve THIS_FOLDER
-      \(encoder.map { classifierUse(side: $0.2) } ?? transformersUse + preparationUse)
+      \(encoder.map { classifierUse(side: $0.2) } ?? transformersUse + preparationUse)\
+      \(task.pixelMapping.modelCardSection)
       """
   }
 

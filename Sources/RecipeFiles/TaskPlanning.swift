@@ -250,12 +250,14 @@ extension Preparation {
   private func contents(of names: [String], in images: ImageFolder) throws
     -> [Result<SampledImage, DataProblem.Kind>]
   {
+    let mapping = settings.task?.pixelMapping ?? .standard
     let results = concurrentMap(names, chunk: 1) { [fileDigests, progress] name in
       defer { progress.add(1) }
       do throws(DataProblem.Kind) {
         let digest = try fileDigests.digest(ofImage: name, in: images)
         guard let bytes = try? fileDigests.content(of: digest),
-          let (image, size) = try? Image.decode(bytes, name: name, downTo: Thumbnail.decodedSide)
+          let (image, size) = try? Image.decode(
+            bytes, name: name, mapping: mapping, downTo: Thumbnail.decodedSide)
         else {
           throw .imageUnreadable(name, "it changed while it was read")
         }

@@ -1,4 +1,5 @@
 public import Domain
+public import Formats
 import Foundation
 import Locations
 
@@ -17,6 +18,8 @@ public struct EndpointSettings: Hashable, Sendable {
   public var requestsMax = 512
   /// Larger images are reduced to this longer side, in pixels; nil sends them as they are.
   public var imageSide: Int? = 1_024
+  /// That of the task, which is set when the models are resolved.
+  public var pixelMapping = PixelMapping.standard
 
   public init(url: String, model: String, key: KeySource? = nil) {
     (self.url, self.model, self.key) = (url, model, key)

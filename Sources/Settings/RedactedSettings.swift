@@ -1,6 +1,7 @@
 import ChatTemplates
 import Distillation
 import Domain
+import Formats
 import Foundation
 import Locations
 import Tasks
@@ -111,6 +112,8 @@ extension ClusterSettings {
       ("max_teacher_requests", task.maxTeacherRequests), ("agreement", task.agreement),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
+      ("pixel_range", task.imageOptions.pixelRange), ("alpha", task.imageOptions.alpha?.rawValue),
+      ("allow_blank_images", task.imageOptions.allowsBlankImages ? true : nil),
     ])
   }
 

@@ -1,5 +1,6 @@
 import Distillation
 public import Domain
+public import Formats
 import Foundation
 import Schemas
 public import Tasks
@@ -69,6 +70,9 @@ public struct TaskSettings: Hashable, Sendable {
   public var resolution = Resolution.auto
   /// The side to which the teacher's images are limited: see `Resolution.teacherSide`.
   public var teacherResolution = Resolution.auto
+  public var imageOptions = ImageOptions()
+  /// Set when the models are resolved: how the images are read, given `imageOptions`.
+  public var pixelMapping = PixelMapping.standard
   /// Set when the models are resolved, if that limit has changed the teacher.
   public var limitedSide: Int?
   /// Set when the models are resolved: the student's resolution before it was shrunk, and the
@@ -164,7 +168,22 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   section.take("calibration", .flag, into: &task.calibrates)
   section.take("resolution", .studentResolution, into: &task.resolution)
   section.take("teacher_resolution", .resolution, into: &task.teacherResolution)
+  task.imageOptions = readImageOptions(section)
   return prompt == nil ? nil : task
+}
+
+private func readImageOptions(_ section: Section) -> ImageOptions {
+  var options = ImageOptions()
+  if section.written("pixel_range") != "auto" {
+    options.pixelRange = section.value(
+      "pixel_range", ValueParser(allowed: "auto, or a range such as 0-4095") { PixelRange($0) })
+  }
+  if section.written("alpha") != "auto" {
+    options.alpha = section.value(
+      "alpha", ValueParser(allowed: "auto, blend or ignore") { PixelMapping.Alpha(rawValue: $0) })
+  }
+  section.take("allow_blank_images", .flag, into: &options.allowsBlankImages)
+  return options
 }
 
 extension ValueParser<TaskSettings.Resolution> {

@@ -102,8 +102,9 @@ class Student:
         self.prompt: str = source.prompt
         self.choices: list[str] | None = None if source.choices is None else list(source.choices)
 
+    # A file object is also an iterable, of its lines. The first overload is the one that applies.
     @overload
-    def __call__(self, images: ImageInput) -> Prediction: ...
+    def __call__(self, images: ImageInput) -> Prediction: ...  # type: ignore[overload-overlap]
     @overload
     def __call__(self, images: Iterable[ImageInput]) -> list[Prediction]: ...
     def __call__(self, images: Any) -> Prediction | list[Prediction]:

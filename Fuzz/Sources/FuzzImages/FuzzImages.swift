@@ -16,6 +16,10 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     precondition(values.values.count == 3 * 8 * 8, "pixel values of another size")
     let tiles = try tiling.pixelValues(of: image, name: "input")
     precondition(tiles.values.count == tiles.tileCount * 3 * 8 * 8, "tiles of another size")
+    let mapping = PixelMapping(range: PixelRange(low: 100, high: 4_095), alpha: .ignore)
+    let mapped = try Image.decode(bytes, name: "input", mapping: mapping)
+    precondition(mapped.pixels.count == image.pixels.count, "a mapped image of another size")
+    _ = try PixelProfile(bytes, name: "input")
     let exported = try ExportedImage(bytes, name: "input", within: .init(bytes: 4_096, edge: 64))
     precondition(exported.bytes.count <= 4_096, "an exported image over its limit")
   } catch {

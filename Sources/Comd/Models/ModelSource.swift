@@ -120,12 +120,36 @@ func limitedModel(_ path: String, toSide side: Int, trims: Bool = false, pads: B
   var limited = processor.limited(toSide: side) ?? processor
   (limited.trims, limited.pads) = (limited.trims || trims, limited.pads || pads)
   if limited == processor { return nil }
+  let section = "limited-\(side)\(trims ? "-trimmed" : "")\(pads ? "-padded" : "")"
+  return try linkedModel(path, with: limited, in: section)
+}
+
+/// A model that reads images with this mapping: the model itself if it does so already, or else a
+/// folder of links with another image processor.
+///
+/// - Throws: `ComdError.invalidInput` if the model has no image processor that could be changed.
+func mappedModel(_ path: String, _ mapping: PixelMapping) throws -> String {
+  guard var processor = try? ImageProcessor.find(in: path) else {
+    if mapping == .standard { return path }
+    throw ComdError.invalidInput(
+      "\(path) has no preprocessor_config.json, which would say how its images are read. Convert a "
+        + "GGUF file with `comd model convert`, or pass --pixel-range \(PixelRange.full) --alpha "
+        + "blend to read images in the usual way")
+  }
+  if processor.pixelMapping == mapping { return path }
+  processor.pixelMapping = mapping
+  let section = "pixels-\(mapping.range)-\(mapping.alpha.rawValue)"
+  return try linkedModel(path, with: processor, in: section)
+}
+
+private func linkedModel(_ path: String, with processor: ImageProcessor, in section: String) throws
+  -> String
+{
   let kept = try ModelFiles(path).paths.filter { !$0.hasSuffix("processor_config.json") }
   let name = URL(filePath: path).lastPathComponent
-  let folder = try linkedFolder(
-    of: kept, named: name, in: "limited-\(side)\(trims ? "-trimmed" : "")\(pads ? "-padded" : "")")
+  let folder = try linkedFolder(of: kept, named: name, in: section)
   // Written only if it differs: its date is a part of the model's identity in a fallback's ledger.
-  if (try? ImageProcessor.find(in: folder)) != limited { try limited.save(folder: folder) }
+  if (try? ImageProcessor.find(in: folder)) != processor { try processor.save(folder: folder) }
   return folder
 }
 

@@ -62,6 +62,10 @@ struct FolderPrediction: Sendable {
     unlisted = listing.files - listed
   }
 
+  func sampleOfMissing() throws -> FolderSample {
+    FolderSample(folder: folder, names: try names.sample(FolderSample.size))
+  }
+
   /// - Parameter samplesFirst: ask about a few random images until one gets an answer. The first of
   ///   a folder may be alike, or have failed last time, and make a healthy endpoint seem to fail.
   func run(_ predictor: Predictor, samplesFirst: Bool = false) async throws -> SkippedFiles {

@@ -3,6 +3,7 @@ import Formats
 import Foundation
 import JSON
 import Kernels
+import RecipeFiles
 import Schemas
 import Tasks
 import Transformer
@@ -53,6 +54,14 @@ package func exportONNX(of student: String, to file: String, _ reporter: Reporte
       "With Pillow: draft to image_size, exif_transpose, convert to RGB, and resize to a square of "
       + "image_size (bicubic). Then (pixels * rescale_factor - image_mean) / image_std, as NCHW.",
   ]
+  let mapping = processor.pixelMapping
+  if mapping != .standard {
+    graph.metadata["pixel_range"] = mapping.range.description
+    graph.metadata["alpha"] = mapping.alpha.rawValue
+    graph.metadata["decoding"] =
+      mapping.sentences.joined(separator: " ")
+      + " Do this before the preprocessing; the student's README.md has the code."
+  }
   try write(Data(encode(graph)), toFile: file)
   return graph.metadata
 }

@@ -28,6 +28,9 @@ package struct PredictionPlan: Sendable {
     package var calibrates = true
     /// Nil for the model's own.
     package var chatTemplate: String?
+    package var imageOptions = ImageOptions()
+    /// The folder and the output, if they are known. They may decide how images are read.
+    package var files: (images: String, out: String)?
 
     package init() {}
   }
@@ -52,6 +55,9 @@ package struct PredictionPlan: Sendable {
   private let card: TaskCard?
   private let prompt: TaskPrompt
   private let calibrates: Bool
+  private let pixelMapping: PixelMapping
+  /// Whether an endpoint may be paid for the images, and the user has not allowed blank ones.
+  private let refusesBlankImages: Bool
   private let compute: Compute
   private let fallback: (options: Fallback, teacher: FallbackTeacher)?
   private let reporter: Reporter
@@ -64,13 +70,18 @@ package struct PredictionPlan: Sendable {
     fallback: Fallback?, _ reporter: Reporter
   ) throws {
     let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, reporter)
-    let (task, card) = try request.task(for: path, reporter)
-    if let endpoint = try named.endpoint(for: task) {
+    let (task, storedCard) = try request.task(for: path, reporter)
+    let mapping = request.pixelMapping(for: storedCard)
+    reporter.announce(mapping)
+    var card = storedCard
+    card?.pixelMapping = mapping
+    if var endpoint = try named.endpoint(for: task) {
+      endpoint.pixelMapping = mapping
       model = .endpoint(endpoint, budget: named.budget, maxRequests: request.maxRequests)
       identity = endpoint.digest
       prompt = task.prompt(in: .messages, .f32)
     } else {
-      var path = path ?? named.model
+      var path = try mappedModel(path ?? named.model, mapping)
       if let side = named.resolution?.teacherSide(for: task) {
         path = try limitedModel(path, toSide: side) ?? path
       }
@@ -90,6 +101,9 @@ package struct PredictionPlan: Sendable {
     }
     (self.task, self.card, self.compute, self.reporter) = (task, card, compute, reporter)
     calibrates = request.calibrates
+    pixelMapping = mapping
+    let asksEndpoint = named.isEndpoint || fallback?.teacher.isEndpoint == true
+    refusesBlankImages = asksEndpoint && !request.imageOptions.allowsBlankImages
   }
 
   package init(
@@ -119,7 +133,8 @@ package struct PredictionPlan: Sendable {
       task, prompt, identity: identity ?? self.identity, on: backend,
       calibrates: calibrates && card == nil, reporter)
     return Predictor(
-      model, card: card, fallback: fallback?.teacher, keepsInvalid: keepsInvalid, reporter)
+      model, card: card, pixelMapping: pixelMapping, fallback: fallback?.teacher,
+      keepsInvalid: keepsInvalid, reporter)
   }
 
   /// Appends a line to `out` for each image of the folder that it does not have yet.
@@ -136,6 +151,7 @@ package struct PredictionPlan: Sendable {
       of: images, to: out, settings: settings(images), deleted: deletedImages, scratch: scratch,
       reporter)
     if folder.missing == 0 { return SkippedFiles(otherFiles: folder.unlisted) }
+    if refusesBlankImages { try folder.sampleOfMissing().requireContent(pixelMapping, reporter) }
     switch (model, placement) {
     case (.endpoint(let endpoint, let amount, let maxRequests), _):
       let budget = Budget(
@@ -215,7 +231,7 @@ package struct PredictionPlan: Sendable {
       "--schema": prompt.form.schema ?? "", "--max-new-tokens": "\(prompt.maxTokens)",
       "--fallback": "\(fallback != nil)",
       "--agreement": "\(fallback?.options.agreement ?? Verdict.fallbackAgreement)",
-    ]
+    ].merging(pixelMapping.predictionSettings) { own, _ in own }
   }
 }
 

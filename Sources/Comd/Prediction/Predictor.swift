@@ -88,6 +88,8 @@ package final class Predictor: Sendable {
   /// Both are nil unless the model is a student.
   private let scaling: PlattScaling?
   private let drift: Mutex<Drift?>
+  private let pixelMapping: PixelMapping
+  private let losses: Mutex<MappingLosses>
   private let started = Mutex(0)
   private let keepsInvalid: Bool
 
@@ -96,11 +98,13 @@ package final class Predictor: Sendable {
 
   /// - Parameter keepsInvalid: whether an invalid reply is a prediction, and not a failure.
   init(
-    _ model: TaskModel, card: TaskCard?, fallback: FallbackTeacher?, keepsInvalid: Bool = false,
-    _ reporter: Reporter
+    _ model: TaskModel, card: TaskCard?, pixelMapping: PixelMapping = .standard,
+    fallback: FallbackTeacher?, keepsInvalid: Bool = false, _ reporter: Reporter
   ) {
     (self.model, self.fallback, self.reporter) = (model, fallback, reporter)
     self.keepsInvalid = keepsInvalid
+    self.pixelMapping = pixelMapping
+    losses = Mutex(MappingLosses(pixelMapping))
     scaling = card.map { PlattScaling($0.validation) }
     drift = Mutex(card.map { Drift(expecting: $0.validation, $0.appearance) })
   }
@@ -138,11 +142,22 @@ package final class Predictor: Sendable {
   /// Reports what is left to say when there are no more images.
   package func finish() async {
     for warning in drift.withLock({ $0?.finish() }) ?? [] { reporter.warning(warning) }
+    if let summary = losses.withLock({ $0.summary }) { reporter.warning(summary) }
     await fallback?.finish()
+  }
+
+  /// Warns at once, because a server may never finish.
+  private func checkMapping(of image: InputImage, at position: Int) {
+    guard losses.withLock({ $0.checksImage(at: position) }),
+      let profile = try? PixelProfile(image.read(), name: image.name),
+      let warning = losses.withLock({ $0.add(profile, of: image.name) })
+    else { return }
+    reporter.warning(warning + MappingLosses.remedy)
   }
 
   private func prediction(for image: InputImage, at position: Int) async throws -> Prediction {
     let (answer, reply) = try await model.attempt(image)
+    checkMapping(of: image, at: position)
     guard let answer else {
       // Its confidence is below every threshold.
       let own = Prediction(nil, reply, from: .student, to: task)
@@ -161,7 +176,9 @@ package final class Predictor: Sendable {
     let thumbnail =
       drift.withLock { $0?.looksAtImage(at: position) } != true
       ? nil
-      : try? Thumbnail(Image.decode(image.read(), name: "", downTo: Thumbnail.decodedSide).image)
+      : try? Thumbnail(
+        Image.decode(image.read(), name: "", mapping: pixelMapping, downTo: Thumbnail.decodedSide)
+          .image)
     for warning in drift.withLock({ $0?.add(confidence, thumbnail) }) ?? [] {
       reporter.warning(warning)
     }

@@ -29,11 +29,12 @@ struct TeacherConnection: Sendable {
     teacher.resolution =
       teacher.resolution ?? card.teacherResolution.map { .pixels($0) } ?? .original
     let (identity, prompt, backend): (Digest, TaskPrompt, any Backend)
-    if let endpoint = try teacher.endpoint(for: task, mayBeAway: mayBeAway) {
+    if var endpoint = try teacher.endpoint(for: task, mayBeAway: mayBeAway) {
+      endpoint.pixelMapping = card.pixelMapping
       (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
       backend = try budget.client(of: endpoint) { reporter.warning($0) }
     } else {
-      var path = try ModelSource.path(of: teacher.model, reporter)
+      var path = try mappedModel(ModelSource.path(of: teacher.model, reporter), card.pixelMapping)
       path =
         try teacher.resolution?.teacherSide(for: task).flatMap {
           try limitedModel(path, toSide: $0)

@@ -117,7 +117,8 @@ package actor ReviewSession {
         let file = try? InputImage(file: path(of: image.name)),
         file.digest == image.digest
       else { return nil }
-      return try Data(thumbnail(file.read(), name: image.name, edge: 1_280))
+      return try Data(
+        thumbnail(file.read(), name: image.name, mapping: card.pixelMapping, edge: 1_280))
     default: return nil
     }
     let waiting = open(amongSuspects: amongSuspects)

@@ -145,7 +145,9 @@ private struct InputChoice: Sendable {
     where places.count < InputTrial.images {
       try Task.checkCancellation()
       let file = stored.image(item)
-      let image = try? Image.decode(file.read(), name: file.name, downTo: 512).image
+      let image = try? Image.decode(
+        file.read(), name: file.name, mapping: task.pixelMapping, downTo: 512
+      ).image
       if image?.trimmed() != image { places.append(place) }
     }
     return places.count < InputTrial.imagesMin ? [] : places
@@ -250,8 +252,12 @@ private struct InputChoice: Sendable {
     return trial
   }
 
+  private func decode(_ example: Example) throws -> Image {
+    try Image.decode(example.image.read(), name: example.image.name, mapping: task.pixelMapping)
+  }
+
   private func withTrimmedSize(_ example: Example) throws -> Example {
-    let image = try Image.decode(example.image.read(), name: example.image.name).trimmed()
+    let image = try decode(example).trimmed()
     return Example(
       image: example.image, answer: example.answer,
       size: .init(height: image.height, width: image.width))
@@ -275,7 +281,7 @@ private struct InputChoice: Sendable {
     let losses = try examples.enumerated().map { number, example in
       try Task.checkCancellation()
       progress.update(number)
-      var image = try Image.decode(example.image.read(), name: example.image.name)
+      var image = try decode(example)
       if trims { image = image.trimmed() }
       if halves {
         image = processor.padded(image)

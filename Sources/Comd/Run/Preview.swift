@@ -213,7 +213,8 @@ private struct Preview: Sendable {
   private func page(_ findings: Findings) -> String {
     let cards = zip(shown, findings.answers).map { item, row in
       imageCard(
-        try? thumbnail(stored.image(item).read(), name: item.name), name: item.name,
+        try? thumbnail(stored.image(item).read(), name: item.name, mapping: task.pixelMapping),
+        name: item.name,
         [
           ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
           ("label", row.label),

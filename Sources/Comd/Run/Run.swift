@@ -246,7 +246,9 @@ extension RunOptions {
     let (old, new) = try (settingsByKey(saved.redacted), settingsByKey(settings.redacted))
     let keys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
     let isLabeling = saved.task?.agreement != nil && settings.task?.agreement != nil
-    let free = ["budget"] + (isLabeling ? ["task.agreement", "task.max_teacher_requests"] : [])
+    let free =
+      ["budget", "task.allow_blank_images"]
+      + (isLabeling ? ["task.agreement", "task.max_teacher_requests"] : [])
     if isUnedited, keys.allSatisfy({ free.contains($0) || $0.contains(".price") }) { return }
     let changes = keys.sorted().prefix(3).map {
       "\($0) was \(old[$0] ?? "not set"), and is now \(new[$0] ?? "not set")"

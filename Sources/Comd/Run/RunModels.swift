@@ -21,6 +21,7 @@ extension ClusterSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
     var settings = self
+    if let store { try settings.inspectImages(in: store, after: earlier, reporter) }
     var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
     var answering: Precision?
     var sources: [ModelRole: ModelSource] = [:]
@@ -83,6 +84,7 @@ extension ClusterSettings {
     if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
     settings.task?.studentPrecision = answering
     settings.fitFineTuningToStudent(reporter)
+    try settings.applyPixelMapping()
     try settings.limitTeacher(reporter)
     if let store, classifier == nil {
       try settings.prepareStudent(in: store, after: earlier, reporter)

@@ -50,6 +50,9 @@ public struct RunOptions: Hashable, Sendable {
   public var validationSize: Int?
   /// With a prompt: whether the teacher's choices are corrected for its bias.
   public var calibrates = true
+  /// With a prompt: how images of 16 bits or with an alpha channel are read, and whether most
+  /// images may be blank.
+  public var imageOptions = ImageOptions()
   /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
   public var finetunesEncoder = false
 
@@ -122,6 +125,7 @@ extension RunOptions {
       task.teacherResolution = teacher.resolution ?? task.teacherResolution
       task.grouping = grouping ?? task.grouping
       task.calibrates = task.calibrates && calibrates
+      task.imageOptions = imageOptions.overriding(task.imageOptions)
       settings.task = task
       if base == nil || student != nil { try chooseStudent(of: task, in: &settings, reporter) }
     }
@@ -250,6 +254,9 @@ extension RunOptions {
     }
     if prompt == nil, !labels.isEmpty || grouping != nil || !calibrates {
       throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
+    }
+    if prompt == nil, imageOptions != ImageOptions() {
+      throw ComdError.invalidInput("--pixel-range, --alpha and --allow-blank-images need --prompt")
     }
     if prompt == nil, resolution?.isAdjusted == true {
       throw ComdError.invalidInput("--resolution \(resolution ?? .auto) needs --prompt")

@@ -1,6 +1,7 @@
 public import ArgumentParser
 import Comd
 import Datasets
+public import Formats
 import Foundation
 import Locations
 public import Settings
@@ -32,6 +33,24 @@ struct TaskOptions: ParsableArguments {
   var maxTokens: Int?
   @Flag(inversion: .prefixedNo, help: "Correct --choices for the model's bias.")
   var calibration = true
+  @Option(
+    help: ArgumentHelp(
+      "The values of 16-bit images that become black to white, such as 0-4095 (default: the "
+        + "student's, or measured on the images).", valueName: "low-high"),
+    transform: {
+      guard let range = PixelRange($0) else {
+        throw ValidationError("It takes two ascending values from 0 to 65535, such as 0-4095.")
+      }
+      return range
+    })
+  var pixelRange: PixelRange?
+  @Option(
+    help: ArgumentHelp(
+      "Whether an alpha channel is transparency, or a band such as infrared that is ignored "
+        + "(default: the student's, or measured on the images).", valueName: "rule"))
+  var alpha: PixelMapping.Alpha?
+  @Flag(help: "Ask the teacher even if most images are blank.")
+  var allowBlankImages = false
 
   func validate() throws {
     try requireFile("--schema", schema)
@@ -42,7 +61,13 @@ struct TaskOptions: ParsableArguments {
   }
 
   var choiceNames: [String]? { (choices ?? choicesFile)?.names }
+
+  var imageOptions: ImageOptions {
+    ImageOptions(pixelRange: pixelRange, alpha: alpha, allowsBlankImages: allowBlankImages)
+  }
 }
+
+extension PixelMapping.Alpha: ExpressibleByArgument {}
 
 /// The names in one argument. An option of an array's type would be repeated instead.
 struct ChoiceList {

@@ -64,6 +64,7 @@ package struct Budget: Sendable {
     let (url, key) = try endpoint.readCredentials()
     var address = ChatEndpoint(url: url, model: endpoint.model, key: key, options: endpoint.options)
     address.imageSide = endpoint.imageSide ?? .max
+    address.pixelMapping = endpoint.pixelMapping
     let total = try ledger.totals()[role] ?? Ledger.Total()
     var options = ChatClient.Options()
     (options.requestsMax, options.onNotice) = (endpoint.requestsMax, onNotice)

@@ -1,6 +1,7 @@
 public import Domain
 import Endpoints
 import BlobStore
+import Formats
 import Logging
 public import Settings
 import Store
@@ -114,6 +115,11 @@ struct ModelServices: Sendable {
 extension EndpointSettings {
   /// Identifies the model in result addresses. Independent of the endpoint's URL.
   public var digest: Digest {
-    Digest(hashing: "comd-endpoint-2\n\(model)\n\(options)\n\(imageSide ?? 0)".utf8)
+    var text = "comd-endpoint-2\n\(model)\n\(options)\n\(imageSide ?? 0)"
+    // The standard mapping adds nothing, so that answers from earlier versions are still found.
+    if pixelMapping != .standard {
+      text += "\n\(pixelMapping.range)\n\(pixelMapping.alpha.rawValue)"
+    }
+    return Digest(hashing: text.utf8)
   }
 }

@@ -1,5 +1,5 @@
 public import Domain
-import Formats
+package import Formats
 public import Store
 import Locks
 
@@ -26,7 +26,9 @@ public final class RunExamples: Sendable {
   /// - Parameter edge: the maximum length of the longer side in pixels.
   public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
     guard let digest = Digest(hex: hex) else { return nil }
-    return try thumbnail(open().files.content(of: digest), name: hex, edge: edge)
+    let (store, files) = try open()
+    return try thumbnail(
+      files.content(of: digest), name: hex, mapping: store.pixelMapping(), edge: edge)
   }
 
   /// Opens the run's files lazily, because a new run has none yet.
@@ -43,7 +45,22 @@ public final class RunExamples: Sendable {
 /// An image file as a small PNG or JPEG file.
 ///
 /// - Parameter edge: the maximum length of the longer side in pixels.
-package func thumbnail(_ bytes: [UInt8], name: String, edge: Int = 320) throws -> [UInt8] {
+package func thumbnail(
+  _ bytes: [UInt8], name: String, mapping: PixelMapping, edge: Int = 320
+) throws -> [UInt8] {
   let limits = ExportedImage.Limits(bytes: edge * edge / 2, edge: edge)
-  return try ExportedImage(bytes, name: name, within: limits).bytes
+  return try ExportedImage(bytes, name: name, mapping: mapping, within: limits).bytes
+}
+
+extension RunStore {
+  private static let pixelMappingFact = "pixel_mapping"
+
+  /// How the run reads its images.
+  package func pixelMapping() throws -> PixelMapping {
+    try value(Self.pixelMappingFact) ?? .standard
+  }
+
+  package func setPixelMapping(_ mapping: PixelMapping) throws {
+    try setValue(Self.pixelMappingFact, mapping)
+  }
 }

@@ -41,6 +41,16 @@ comd_image_status comd_image_decode(
   return read_image(format, bytes, count, &canvas, info);
 }
 
+comd_image_status comd_image_decode_samples(
+    comd_image_format format, const uint8_t *bytes, size_t count, uint16_t *rgba,
+    size_t pixel_count, comd_image_info *info) {
+  if (format != COMD_IMAGE_PNG && format != COMD_IMAGE_TIFF)
+    return comd_image_fail(info, COMD_IMAGE_UNSUPPORTED, "neither a PNG nor a TIFF");
+  for (size_t pixel = 0; pixel < pixel_count; pixel++) rgba[4 * pixel + 3] = 255;
+  comd_canvas canvas = {.samples = rgba, .rgb_count = 3 * pixel_count};
+  return read_image(format, bytes, count, &canvas, info);
+}
+
 comd_image_status comd_canvas_begin(
     comd_canvas *canvas, uint32_t width, uint32_t height, const comd_metadata *metadata,
     comd_image_info *info) {
@@ -50,7 +60,7 @@ comd_image_status comd_canvas_begin(
   int is_transposed = orientation >= 5;
   info->width = info->full_width = is_transposed ? height : width;
   info->height = info->full_height = is_transposed ? width : height;
-  if (canvas->rgb == NULL) return COMD_IMAGE_OK;
+  if (canvas->rgb == NULL && canvas->samples == NULL) return COMD_IMAGE_OK;
   if ((uint64_t)width * height * 3 != canvas->rgb_count)
     return comd_image_fail(
         info, COMD_IMAGE_DAMAGED, "an image size that does not match the header");

@@ -6,7 +6,9 @@
 // Where an image's pixels are written. Rows come as the file stores them and are rotated on the
 // way.
 typedef struct {
-  uint8_t *rgb; // (height, width, 3), upright; NULL: only read the size
+  uint8_t *rgb; // (height, width, 3), upright
+  // (height, width, 4), in place of `rgb`. If both are NULL, only the size is read.
+  uint16_t *samples;
   size_t rgb_count;
   uint32_t side_min; // see comd_image_size
   // Set by comd_canvas_begin, in bytes: offset of the first stored pixel, step to the next pixel of
@@ -39,6 +41,12 @@ void comd_canvas_put(
 // NULL.
 static inline uint8_t *comd_canvas_row(const comd_canvas *canvas, size_t y) {
   return canvas->across == 3 ? canvas->rgb + canvas->first + (ptrdiff_t)y * canvas->down : NULL;
+}
+
+// The four samples of the stored pixel (x, y), in a canvas that has `samples`.
+static inline uint16_t *comd_canvas_samples(const comd_canvas *canvas, size_t x, size_t y) {
+  ptrdiff_t offset = canvas->first + (ptrdiff_t)x * canvas->across + (ptrdiff_t)y * canvas->down;
+  return canvas->samples + offset / 3 * 4;
 }
 
 // One reader for each format.

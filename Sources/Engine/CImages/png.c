@@ -73,20 +73,31 @@ static int has_plain_chunks(const uint8_t *bytes, size_t count) {
   return 0;
 }
 
+// A sample of two bytes has its upper byte first.
+static void put_samples(const comd_canvas *canvas, size_t y, const uint8_t *row, size_t width,
+                        int channels, int sample_bytes) {
+  for (size_t x = 0; x < width; x++) {
+    uint16_t *pixel = comd_canvas_samples(canvas, x, y);
+    for (int c = 0; c < channels; c++, row += sample_bytes)
+      pixel[c] = sample_bytes == 2 && c < 3 ? png_get_uint_16(row) : row[0];
+  }
+}
+
 static void read_pixels(png_structp png, png_infop header, const comd_canvas *canvas,
                         uint8_t *volatile *rows) {
   struct source *source = png_get_error_ptr(png);
   // Converts to 8-bit RGB, or RGBA if anything is transparent. Of 16 bits the upper eight are kept,
   // for grey as for colour. Pillow does this only for colour; it clips grey, which is of no use.
   png_set_expand(png);
-  png_set_strip_16(png);
+  if (canvas->samples == NULL) png_set_strip_16(png);
   png_set_gray_to_rgb(png);
   int passes = png_set_interlace_handling(png);
   png_read_update_info(png, header);
   size_t width = png_get_image_width(png, header), height = png_get_image_height(png, header);
   int channels = png_get_channels(png, header);
   size_t row_bytes = png_get_rowbytes(png, header);
-  if ((channels != 3 && channels != 4) || row_bytes != width * channels)
+  int sample_bytes = png_get_bit_depth(png, header) / 8;
+  if ((channels != 3 && channels != 4) || row_bytes != width * channels * sample_bytes)
     png_error(png, "rows of an unexpected length");
 
   // Interlaced images need all rows in memory, as each pass goes over all of them; others need
@@ -98,10 +109,13 @@ static void read_pixels(png_structp png, png_infop header, const comd_canvas *ca
   }
   for (int pass = 0; pass < passes; pass++) {
     for (size_t y = 0; y < height; y++) {
-      uint8_t *in_place = passes == 1 && channels == 3 ? comd_canvas_row(canvas, y) : NULL;
+      int is_rgb = canvas->rgb != NULL && channels == 3;
+      uint8_t *in_place = passes == 1 && is_rgb ? comd_canvas_row(canvas, y) : NULL;
       uint8_t *row = in_place ? in_place : *rows + (passes > 1 ? y * row_bytes : 0);
       png_read_row(png, row, NULL);
-      if (!in_place && pass == passes - 1) comd_canvas_put(canvas, 0, y, row, width, channels);
+      if (in_place || pass < passes - 1) continue;
+      if (canvas->samples != NULL) put_samples(canvas, y, row, width, channels, sample_bytes);
+      else comd_canvas_put(canvas, 0, y, row, width, channels);
     }
   }
   // Data after the pixels is not read, so damage there does not matter.
@@ -133,7 +147,9 @@ comd_image_status comd_png_read(
   comd_metadata metadata = find_metadata(bytes, count);
   source.status = comd_canvas_begin(
       canvas, png_get_image_width(png, header), png_get_image_height(png, header), &metadata, info);
-  if (source.status == COMD_IMAGE_OK && canvas->rgb != NULL) {
+  info->has_16_bits = png_get_bit_depth(png, header) == 16;
+  info->has_alpha = (png_get_color_type(png, header) & PNG_COLOR_MASK_ALPHA) != 0;
+  if (source.status == COMD_IMAGE_OK && (canvas->rgb != NULL || canvas->samples != NULL)) {
     info->is_plain = comd_orientation(&metadata) == 1 && png_get_bit_depth(png, header) <= 8 &&
                      !(png_get_color_type(png, header) & PNG_COLOR_MASK_ALPHA) &&
                      !png_get_valid(png, header, PNG_INFO_tRNS) && has_plain_chunks(bytes, count);

@@ -50,20 +50,110 @@ static int has_bounded_work(TIFF *tiff, uint64_t pixels) {
   return blocks > 0 && block_bytes <= (pixel_bytes_max * pixels + spare_bytes) / blocks;
 }
 
+// What the first sample after the colours means.
+static int alpha_kind(TIFF *tiff) {
+  uint16_t extra_count, *extras;
+  TIFFGetFieldDefaulted(tiff, TIFFTAG_EXTRASAMPLES, &extra_count, &extras);
+  return extra_count > 0 ? extras[0] : EXTRASAMPLE_UNSPECIFIED;
+}
+
+static int colour_count(const TIFFRGBAImage *image) {
+  return image->photometric == PHOTOMETRIC_RGB ? 3 : 1;
+}
+
+// Leaves `info` as it is unless read_samples can read the image.
+static void describe_samples(const TIFFRGBAImage *image, comd_image_info *info) {
+  int colours = colour_count(image), alpha = alpha_kind(image->tif);
+  if (image->photometric > PHOTOMETRIC_RGB || image->samplesperpixel < colours) return;
+  if (image->bitspersample != 8 && image->bitspersample != 16) return;
+  info->has_16_bits = image->bitspersample == 16;
+  info->has_alpha = alpha != EXTRASAMPLE_UNSPECIFIED && image->samplesperpixel > colours;
+  info->is_premultiplied = info->has_alpha && alpha == EXTRASAMPLE_ASSOCALPHA;
+  info->is_inverted = image->photometric == PHOTOMETRIC_MINISWHITE;
+}
+
+// A decoded tile or strip. It has all samples of its pixels, or those of one plane.
+struct block {
+  uint8_t *bytes;
+  size_t left, top, columns, rows; // the part of the image that it covers
+  size_t row_bytes, pixel_bytes;
+  int first_sample, sample_count; // those that are used
+};
+
+static void put_block(
+    const struct block *block, int colours, int has_16_bits, const comd_canvas *canvas) {
+  for (size_t y = 0; y < block->rows; y++) {
+    for (size_t x = 0; x < block->columns; x++) {
+      const uint8_t *stored = block->bytes + y * block->row_bytes + x * block->pixel_bytes;
+      uint16_t *pixel = comd_canvas_samples(canvas, block->left + x, block->top + y);
+      for (int index = 0; index < block->sample_count; index++) {
+        // libtiff has put the bytes into this machine's order.
+        uint16_t value = stored[index];
+        if (has_16_bits) memcpy(&value, stored + 2 * index, 2);
+        int sample = block->first_sample + index;
+        if (sample == colours) pixel[3] = has_16_bits ? value >> 8 : value;
+        else if (colours == 1) pixel[0] = pixel[1] = pixel[2] = value;
+        else pixel[sample] = value;
+      }
+    }
+  }
+}
+
+// TIFFRGBAImageGet would reduce the samples to 8 bits, and multiply them by alpha.
+static comd_image_status read_samples(
+    TIFFRGBAImage *image, const comd_canvas *canvas, comd_image_info *info) {
+  if (!info->has_16_bits && !info->has_alpha)
+    return comd_image_fail(info, COMD_IMAGE_UNSUPPORTED, "a TIFF without 16 bits or alpha");
+  TIFF *tiff = image->tif;
+  size_t width = image->width, height = image->height;
+  int is_tiled = TIFFIsTiled(tiff), colours = colour_count(image);
+  uint32_t block_width = image->width, block_height = 0;
+  if (is_tiled) TIFFGetField(tiff, TIFFTAG_TILEWIDTH, &block_width);
+  TIFFGetFieldDefaulted(tiff, is_tiled ? TIFFTAG_TILELENGTH : TIFFTAG_ROWSPERSTRIP, &block_height);
+  tmsize_t block_bytes = is_tiled ? TIFFTileSize(tiff) : TIFFStripSize(tiff);
+  if (block_width == 0 || block_height == 0 || block_bytes <= 0) return COMD_IMAGE_DAMAGED;
+
+  int used = colours + info->has_alpha;
+  struct block block = {.bytes = calloc(block_bytes, 1)};
+  if (block.bytes == NULL) return COMD_IMAGE_NO_MEMORY;
+  block.sample_count = image->isContig ? used : 1;
+  block.pixel_bytes = (image->isContig ? image->samplesperpixel : 1) * (image->bitspersample / 8);
+  block.row_bytes = block_width * block.pixel_bytes;
+  for (; block.first_sample < used; block.first_sample += block.sample_count) {
+    for (block.top = 0; block.top < height; block.top += block_height) {
+      for (block.left = 0; block.left < width; block.left += block_width) {
+        block.rows = height - block.top < block_height ? height - block.top : block_height;
+        block.columns = width - block.left < block_width ? width - block.left : block_width;
+        uint32_t number = is_tiled
+                              ? TIFFComputeTile(tiff, block.left, block.top, 0, block.first_sample)
+                              : TIFFComputeStrip(tiff, block.top, block.first_sample);
+        tmsize_t decoded = is_tiled ? TIFFReadEncodedTile(tiff, number, block.bytes, block_bytes)
+                                    : TIFFReadEncodedStrip(tiff, number, block.bytes, block_bytes);
+        if (decoded < 0 || (size_t)decoded / block.row_bytes < block.rows) {
+          free(block.bytes);
+          return COMD_IMAGE_DAMAGED;
+        }
+        put_block(&block, colours, info->has_16_bits, canvas);
+      }
+    }
+  }
+  free(block.bytes);
+  return COMD_IMAGE_OK;
+}
+
 static comd_image_status read_pixels(
     TIFFRGBAImage *image, const comd_canvas *canvas, comd_image_info *info) {
   size_t width = image->width, height = image->height;
   if (!has_bounded_work(image->tif, width * height))
     return comd_image_fail(info, COMD_IMAGE_DAMAGED, "tiles or strips much larger than the image");
-  uint16_t extra_count, *extras;
-  TIFFGetFieldDefaulted(image->tif, TIFFTAG_EXTRASAMPLES, &extra_count, &extras);
-  int alpha = extra_count > 0 ? extras[0] : EXTRASAMPLE_UNSPECIFIED;
+  int alpha = alpha_kind(image->tif);
   int is_grey = image->photometric <= PHOTOMETRIC_MINISBLACK;
   // libtiff would drop the transparency of these.
   if (alpha != EXTRASAMPLE_UNSPECIFIED && image->photometric != PHOTOMETRIC_RGB &&
       !(is_grey && image->bitspersample == 8))
     return comd_image_fail(
         info, COMD_IMAGE_UNSUPPORTED, "a TIFF with alpha that is neither RGB nor 8-bit grey");
+  if (canvas->samples != NULL) return read_samples(image, canvas, info);
   uint32_t *raster = calloc(width * height, sizeof *raster);
   if (raster == NULL) return COMD_IMAGE_NO_MEMORY;
   // Rows are wanted as they are stored: libtiff can mirror, but not rotate.
@@ -103,7 +193,9 @@ static comd_image_status read_page(TIFF *tiff, comd_canvas *canvas, comd_image_i
     return comd_image_fail(info, COMD_IMAGE_UNSUPPORTED, message);
   comd_metadata metadata = {.orientation = image.orientation};
   comd_image_status status = comd_canvas_begin(canvas, image.width, image.height, &metadata, info);
-  if (status == COMD_IMAGE_OK && canvas->rgb != NULL) status = read_pixels(&image, canvas, info);
+  describe_samples(&image, info);
+  if (status == COMD_IMAGE_OK && (canvas->rgb != NULL || canvas->samples != NULL))
+    status = read_pixels(&image, canvas, info);
   TIFFRGBAImageEnd(&image);
   return status;
 }

@@ -58,7 +58,7 @@ public actor ChatClient {
 
   public init(_ endpoint: ChatEndpoint, _ options: Options = Options()) {
     (self.endpoint, self.options) = (endpoint, options)
-    imageURLs = ImageURLs(side: endpoint.imageSide)
+    imageURLs = ImageURLs(side: endpoint.imageSide, mapping: endpoint.pixelMapping)
     limit = ConcurrencyLimit(first: min(8, options.requestsMax), most: options.requestsMax)
     parameters = RequestParameters(refused: options.refused)
     for name in RequestParameters.names where options.refused.contains(name) {

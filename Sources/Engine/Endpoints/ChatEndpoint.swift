@@ -1,3 +1,4 @@
+public import Formats
 import Foundation
 import HTTPClient
 import Locations
@@ -14,6 +15,8 @@ public struct ChatEndpoint: Hashable, Sendable {
   public var options: String
   /// Larger images are reduced to this longer side, in pixels.
   public var imageSide = Int.max
+  /// How images of 16 bits, or with an alpha channel, are converted for the endpoint.
+  public var pixelMapping = PixelMapping.standard
 
   /// - Parameter url: with or without `/chat/completions`.
   public init(url: String, model: String, key: String? = nil, options: String = "{}") {

@@ -8,9 +8,13 @@ struct ImageURLs {
   private var known: [(digest: Digest, limits: ExportedImage.Limits, url: String)] = []
   private static let knownMax = 16
   private let side: Int
+  private let mapping: PixelMapping
 
   /// - Parameter side: the most pixels of an image's longer side.
-  init(side: Int = .max) { self.side = side }
+  init(side: Int = .max, mapping: PixelMapping = .standard) {
+    self.side = side
+    self.mapping = mapping
+  }
 
   /// The limits for each image of a request with `count` images.
   ///
@@ -33,7 +37,8 @@ struct ImageURLs {
     if let found = known.first(where: { $0.digest == digest && $0.limits == limits }) {
       return found.url
     }
-    let url = DataURL.encode(try ExportedImage(read(digest), name: digest.hex, within: limits))
+    let image = try ExportedImage(read(digest), name: digest.hex, mapping: mapping, within: limits)
+    let url = DataURL.encode(image)
     if known.count == Self.knownMax { known.removeFirst() }
     known.append((digest, limits, url))
     return url

@@ -1,3 +1,4 @@
+public import Formats
 import Foundation
 public import ModelTypes
 import Schemas
@@ -30,10 +31,19 @@ public struct TaskCard: Hashable, Codable, Sendable {
   public var appearance: Appearance?
   /// So that the fallback's audit compares texts as the verdict did.
   private var frequentWords: [String]?
+  /// Absent for the standard mapping.
+  private var ownPixelMapping: PixelMapping?
+
+  /// How the student's images were read. Its teacher's are read in the same way.
+  public var pixelMapping: PixelMapping {
+    get { ownPixelMapping ?? .standard }
+    set { ownPixelMapping = newValue == .standard ? nil : newValue }
+  }
 
   private enum CodingKeys: String, CodingKey {
     case prompt, choices, schema, precision, validation, features, appearance
     case teacherResolution = "teacher_resolution"
+    case ownPixelMapping = "pixel_mapping"
     case frequentWords = "frequent_words"
     case formatVersion = "format_version"
     case maxNewTokens = "max_new_tokens"

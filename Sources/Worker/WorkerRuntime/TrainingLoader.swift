@@ -30,6 +30,7 @@ struct TrainingLoader: Sendable {
       var original = teacher.singleTileProcessor
       original?.pads = student.imageProcessor?.pads == true
       original?.trims = student.imageProcessor?.trims == true
+      original?.pixelMapping = student.imageProcessor?.pixelMapping ?? .standard
       let images = try samples.map { sample in
         guard let image = sample.images.first else { throw InputError.empty }
         return EncoderDistiller.Sample(

@@ -117,6 +117,7 @@ struct SettingsFromOptions: ParsableArguments {
     (options.iterations, options.selection, options.captions) = (iterations, selection, captions)
     (options.instructions, options.instructionsPerImage) = (instructions, instructionsPerImage)
     (options.finetunesEncoder, options.seed) = (finetuneEncoder, seed)
+    options.imageOptions = asked.imageOptions
     return options
   }
 }

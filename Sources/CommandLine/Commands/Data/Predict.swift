@@ -63,6 +63,8 @@ struct Predict: AsyncParsableCommand {
       maxTokens: asked.maxTokens)
     (request.maxTokens, request.calibrates) = (asked.maxTokens, asked.calibration)
     request.maxRequests = teacher.maxTeacherRequests
+    request.imageOptions = asked.imageOptions
+    request.files = (images, out)
     var fallback = teacher.make(keepingIn: teacherAnswersFile(beside: out))
     fallback?.stopsOnFailure = true
     let plan = try PredictionPlan(

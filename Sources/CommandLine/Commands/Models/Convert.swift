@@ -83,6 +83,11 @@ struct Convert: ParsableCommand {
       let base = try ModelSource(base ?? "", terminal)
       try base.saveAdapter(of: model, to: out, precision: precision.precision, terminal)
     case .gguf:
+      if let mapping = model.imageProcessor?.pixelMapping, mapping != .standard {
+        terminal.warning(
+          "a GGUF file does not keep how this student's images are read; convert them as its "
+            + "README.md says")
+      }
       try FileManager.default.createDirectory(atPath: out, withIntermediateDirectories: true)
       try model.save(
         gguf: out + "/model.gguf", mmproj: out + "/mmproj.gguf", precision: precision.precision)

@@ -38,6 +38,10 @@ typedef struct {
   // Set by comd_image_decode for an upright, opaque, undamaged JPEG or PNG of at most 8 bits in RGB
   // or grey, from which other decoders read these pixels, too.
   int is_plain;
+  // Only a PNG or TIFF in RGB or grey has these. If one is set, comd_image_decode_samples reads it.
+  int has_16_bits, has_alpha;
+  // For such a file: whether its colours are multiplied by alpha, and whether 0 is white.
+  int is_premultiplied, is_inverted;
   char message[200];
 } comd_image_info;
 
@@ -55,6 +59,13 @@ comd_image_status comd_image_size(
 comd_image_status comd_image_decode(
     comd_image_format format, const uint8_t *bytes, size_t count, uint32_t side_min, uint8_t *rgb,
     size_t rgb_count, comd_image_info *info);
+
+// Reads a PNG or TIFF into `rgba`, (height, width, 4), upright but otherwise as it is stored: the
+// colours keep their 8 or 16 bits, and are not blended. Alpha is reduced to 8 bits. `pixel_count`
+// is width · height for the size that comd_image_size gave.
+comd_image_status comd_image_decode_samples(
+    comd_image_format format, const uint8_t *bytes, size_t count, uint16_t *rgba,
+    size_t pixel_count, comd_image_info *info);
 
 // Encodes (height, width, 3) RGB as PNG into `png`, which has a capacity of `*png_count` bytes;
 // sets `*png_count` to the encoded size. If `png` is NULL, only sets `*png_count` to a sufficient

@@ -36,9 +36,11 @@ public struct ExportedImage: Hashable, Sendable {
   ///
   /// - Parameter name: the name of the file in errors.
   /// - Throws: `FormatError` as `Image.decode` does.
-  public init(_ fileBytes: [UInt8], name: String, within limits: Limits) throws(FormatError) {
+  public init(
+    _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, within limits: Limits
+  ) throws(FormatError) {
     let (image, source, isPlain, size) = try Image.decodeFile(
-      fileBytes, name: name, side: limits.edge)
+      fileBytes, name: name, mapping: mapping, side: limits.edge)
     if max(size.width, size.height) <= limits.edge {
       if isPlain, fileBytes.count <= limits.bytes {
         (format, bytes) = (source, fileBytes)

@@ -25,13 +25,14 @@ public struct Image: Hashable, Sendable {
   ///
   /// - Parameters:
   ///   - name: the name of the file in errors.
+  ///   - mapping: changes how 16 bits and alpha channels are read.
   ///   - limit: images with more pixels are rejected before memory is allocated.
   /// - Throws: `FormatError` if the bytes are not such an image, are truncated or corrupt, or if
   ///   the image has more pixels than the limit.
   public static func decode(
-    _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
+    _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, limit: Int = pixelsMax
   ) throws(FormatError) -> Image {
-    try decodeFile(fileBytes, name: name, limit: limit).image
+    try decodeFile(fileBytes, name: name, mapping: mapping, limit: limit).image
   }
 
   /// As `decode`, but scales a JPEG by 1/2, 1/4 or 1/8 on the way, as far as both sides keep at
@@ -39,18 +40,42 @@ public struct Image: Hashable, Sendable {
   ///
   /// - Returns: also the size before scaling.
   public static func decode(
-    _ fileBytes: [UInt8], name: String, downTo side: Int
+    _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, downTo side: Int
   ) throws(FormatError) -> (image: Image, fullSize: ImageProcessor.Size) {
-    let decoded = try decodeFile(fileBytes, name: name, side: side)
+    let decoded = try decodeFile(fileBytes, name: name, mapping: mapping, side: side)
     return (decoded.image, decoded.fullSize)
   }
 
   /// As `decode`, with the file's format and whether other decoders read the same pixels from it.
   static func decodeFile(
-    _ fileBytes: [UInt8], name: String, side: Int = 0, limit: Int = pixelsMax
+    _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, side: Int = 0,
+    limit: Int = pixelsMax
   ) throws(FormatError) -> (
     image: Image, format: ImageFormat, isPlain: Bool, fullSize: ImageProcessor.Size
   ) {
+    let (format, header) = try readHeader(fileBytes, name: name, side: side, limit: limit)
+    let fullSize = ImageProcessor.Size(
+      height: Int(header.full_height), width: Int(header.full_width))
+    let isRescaled = header.has_16_bits != 0 && mapping.range != .full
+    let ignoresAlpha = header.has_alpha != 0 && mapping.alpha == .ignore
+    if isRescaled || ignoresAlpha {
+      let raw = try RawImage(fileBytes, format, header: header, name: name)
+      return (raw.image(mapping), format, false, fullSize)
+    }
+    let (width, height) = (Int(header.width), Int(header.height))
+    var pixels = [UInt8](repeating: 0, count: width * height * 3)
+    let count = pixels.count
+    var info = comd_image_info()
+    let decoded = unsafe comd_image_decode(
+      format.decoder, fileBytes, fileBytes.count, UInt32(side), &pixels, count, &info)
+    try check(decoded, info, name, fileBytes.count, limit)
+    let image = Image(width: width, height: height, pixels: pixels)
+    return (image, format, info.is_plain != 0, fullSize)
+  }
+
+  static func readHeader(
+    _ fileBytes: [UInt8], name: String, side: Int = 0, limit: Int = pixelsMax
+  ) throws(FormatError) -> (ImageFormat, comd_image_info) {
     let format: ImageFormat
     do throws(ImageFormat.Unsupported) {
       format = try ImageFormat(of: fileBytes)
@@ -63,42 +88,33 @@ public struct Image: Hashable, Sendable {
     let status = unsafe comd_image_size(
       format.decoder, fileBytes, fileBytes.count, UInt32(side), UInt64(limit), &info)
     try check(status, info, name, fileBytes.count, limit)
-    let (width, height) = (Int(info.width), Int(info.height))
-    var pixels = [UInt8](repeating: 0, count: width * height * 3)
-    let count = pixels.count
-    let decoded = unsafe comd_image_decode(
-      format.decoder, fileBytes, fileBytes.count, UInt32(side), &pixels, count, &info)
-    try check(decoded, info, name, fileBytes.count, limit)
-    return (
-      Image(width: width, height: height, pixels: pixels), format, info.is_plain != 0,
-      ImageProcessor.Size(height: Int(info.full_height), width: Int(info.full_width))
-    )
+    return (format, info)
   }
-}
 
-private func check(
-  _ status: comd_image_status, _ info: comd_image_info, _ name: String, _ bytes: Int, _ limit: Int
-) throws(FormatError) {
-  if status == COMD_IMAGE_OK { return }
-  var message = info.message
-  let words = unsafe withUnsafeBytes(of: &message) { memory in
-    unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
+  static func check(
+    _ status: comd_image_status, _ info: comd_image_info, _ name: String, _ bytes: Int, _ limit: Int
+  ) throws(FormatError) {
+    if status == COMD_IMAGE_OK { return }
+    var message = info.message
+    let words = unsafe withUnsafeBytes(of: &message) { memory in
+      unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
+    }
+    let problem: FormatError.Problem
+    var remedy = "replace or remove the image"
+    switch status {
+    case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
+    case COMD_IMAGE_OVER_LIMIT:
+      problem = .overLimit(
+        found: UInt64(info.full_width) * UInt64(info.full_height), limit: UInt64(limit))
+      remedy = "the limit is in pixels: downscale the image"
+    case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
+    case COMD_IMAGE_UNSUPPORTED:
+      problem = .unsupported(found: words)
+      remedy = "convert it to PNG or JPEG"
+    default: problem = .malformed(found: words)
+    }
+    throw FormatError(
+      file: name, subject: "image", problem: problem,
+      expected: "a complete image of at most \(limit) pixels", remedy: remedy)
   }
-  let problem: FormatError.Problem
-  var remedy = "replace or remove the image"
-  switch status {
-  case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
-  case COMD_IMAGE_OVER_LIMIT:
-    problem = .overLimit(
-      found: UInt64(info.full_width) * UInt64(info.full_height), limit: UInt64(limit))
-    remedy = "the limit is in pixels: downscale the image"
-  case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
-  case COMD_IMAGE_UNSUPPORTED:
-    problem = .unsupported(found: words)
-    remedy = "convert it to PNG or JPEG"
-  default: problem = .malformed(found: words)
-  }
-  throw FormatError(
-    file: name, subject: "image", problem: problem,
-    expected: "a complete image of at most \(limit) pixels", remedy: remedy)
 }

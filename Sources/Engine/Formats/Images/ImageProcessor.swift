@@ -96,6 +96,8 @@ public struct ImageProcessor: Hashable, Sendable {
   public var pads = false
   /// Whether, before that, an image is `trimmed`. `transformers` ignores this too.
   public var trims = false
+  /// How a file is decoded. `transformers` ignores this too.
+  public var pixelMapping = PixelMapping.standard
 
   /// The default `resolutions`, for tiles of 336 pixels.
   public static let usualResolutions = [
@@ -139,7 +141,7 @@ public struct ImageProcessor: Hashable, Sendable {
   public func pixelValues(
     _ fileBytes: [UInt8], name: String = "image"
   ) throws(FormatError) -> PixelValues {
-    try pixelValues(of: Image.decode(fileBytes, name: name), name: name)
+    try pixelValues(of: Image.decode(fileBytes, name: name, mapping: pixelMapping), name: name)
   }
 
   /// - Throws: `FormatError` if the resized image would have more than `Image.pixelsMax`

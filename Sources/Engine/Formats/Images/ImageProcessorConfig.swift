@@ -58,6 +58,7 @@ extension ImageProcessor {
     }
     pads = try config.bool("comd_pad", default: false)
     trims = try config.bool("comd_trim", default: false)
+    pixelMapping = try readPixelMapping(config)
     try checkOutput(config)
   }
 
@@ -100,6 +101,10 @@ extension ImageProcessor {
     }
     if pads { members.append(("comd_pad", .bool(true))) }
     if trims { members.append(("comd_trim", .bool(true))) }
+    if pixelMapping != .standard {
+      members.append(("comd_pixel_range", .string(pixelMapping.range.description)))
+      members.append(("comd_alpha", .string(pixelMapping.alpha.rawValue)))
+    }
     members.append(("do_center_crop", .bool(crop != nil)))
     if let crop { members.append(("crop_size", json(crop))) }
     if let resolutions {
@@ -115,6 +120,25 @@ extension ImageProcessor {
     }
     return JSONValue.members(members).encoded(indented: true)
   }
+}
+
+private func readPixelMapping(_ config: ConfigObject) throws(FormatError) -> PixelMapping {
+  var mapping = PixelMapping.standard
+  if let text = try config.string("comd_pixel_range") {
+    guard let range = PixelRange(text) else {
+      throw config.failure(
+        "comd_pixel_range", .malformed(found: "\"\(text)\""), expected: "a range such as 0-4095")
+    }
+    mapping.range = range
+  }
+  if let text = try config.string("comd_alpha") {
+    guard let alpha = PixelMapping.Alpha(rawValue: text) else {
+      throw config.failure(
+        "comd_alpha", .malformed(found: "\"\(text)\""), expected: "blend or ignore")
+    }
+    mapping.alpha = alpha
+  }
+  return mapping
 }
 
 private func sizeRules(

@@ -41,9 +41,10 @@ extension Model {
   ///
   /// - Parameter heads: they match the config; nil if it has none.
   /// - Throws: `FormatError` for missing or corrupt weights; `KernelError` as `Compute` does.
-  public static func classifier(_ config: ClassifierConfig, from path: String, heads: LinearHeads?)
-    throws -> Model
-  {
+  public static func classifier(
+    _ config: ClassifierConfig, from path: String, heads: LinearHeads?,
+    pixelMapping: PixelMapping = .standard
+  ) throws -> Model {
     let stored = try StoredModel(path)
     let (encoder, names) = (config.encoder, config.encoder.family.tensorNames)
     guard let original = stored.config.tower, var processor = encoder.family.imageProcessor,
@@ -69,6 +70,7 @@ extension Model {
     processor.resize = .exact(.init(height: encoder.imageSize, width: encoder.imageSize))
     processor.normalization = (stored.imageProcessor ?? processor).normalization
     processor.rescaleFactor = (stored.imageProcessor ?? processor).rescaleFactor
+    processor.pixelMapping = pixelMapping
     let tensors = source.merging(TensorStore(added, origin: path))
     var model = try load(.classifier(config), tensors, .anything)
     model.imageProcessor = processor
@@ -86,7 +88,8 @@ extension Model {
     guard let side = config.classifier?.encoder.imageSize, let imageProcessor else {
       preconditionFailure("a classifier expected")
     }
-    let image = try Image.decode(fileBytes, name: name, downTo: side).image
+    let mapping = imageProcessor.pixelMapping
+    let image = try Image.decode(fileBytes, name: name, mapping: mapping, downTo: side).image
     return try imageProcessor.pixelValues(of: transform(image), name: name)
   }
 }
