@@ -13,26 +13,21 @@ struct TaskLabels {
   private let task: TaskSettings
   private let settings: ClusterSettings
   private let images: ImageFolder
-  /// The names of the folder's images: by their real path, and by their file name alone.
-  private let byPath: [String: String]
-  private let byFileName: [String: [String]]
+  private let lookup: LabeledImageLookup
 
   init(
     _ task: TaskSettings, _ settings: ClusterSettings, images names: [FileName],
     in images: ImageFolder
   ) {
     (self.task, self.settings, self.images) = (task, settings, images)
-    let names = task.labels.isEmpty ? [] : names.map(\.text)
-    let root = realPath(images.path)
-    byPath = Dictionary(names.map { (root + "/" + $0, $0) }) { first, _ in first }
-    byFileName = Dictionary(grouping: names, by: lastPart)
+    lookup = LabeledImageLookup(images, names: task.labels.isEmpty ? [] : names.map(\.text))
   }
 
   /// The labels by the name of their image. A later file overrides an earlier one, but the
   /// teacher's answer never overrides a human's.
   ///
   /// - Throws: `DataProblem` for an unreadable file; `PreparationError` if too many labels, or all,
-  ///   are invalid.
+  ///   are invalid, or if one could belong to several images.
   func read(reportingIn folder: RunFolder, _ log: Logger) throws -> [String: TaskSplit.Label] {
     var labels: [String: TaskSplit.Label] = [:]
     var (skipped, total) = (SkippedRecords(phase: "labels"), 0)
@@ -46,11 +41,20 @@ struct TaskLabels {
         log.warning(
           """
           \(path): \(all.count - records.count) answers are the student's own, and are ignored; to \
-          correct one, add a member `label` to its line
+          correct one, give its line a member or column `label`
+          """)
+      }
+      let predicted = records.count { (try? $0.get())?.source == .teacher }
+      if predicted > 0 {
+        log.notice(
+          """
+          \(path): \(predicted) answers are a model's. The student is trained on them, but they \
+          count neither as human labels nor as answers of this run's teacher
           """)
       }
       total += records.count
       var (own, stale) = ([String: TaskSplit.Label](), [String]())
+      var ambiguous: [(record: LabelRecord, names: [String])] = []
       let origin = predictedFolder(of: path)
       for result in records {
         switch result {
@@ -58,9 +62,12 @@ struct TaskLabels {
         case .failure(let problem): throw problem
         case .success(let record):
           do throws(DataProblem.Kind) {
-            let (name, label) = try (
-              name(of: record.image, in: path, from: origin), label(of: record)
-            )
+            let names = try lookup.names(of: record, in: path, predictedIn: origin)
+            guard names.count == 1, let name = names.first else {
+              ambiguous.append((record, names))
+              continue
+            }
+            let label = try label(of: record)
             // An answer belongs to the content of an image.
             if let digest = record.digest, let file = try? images.file(name),
               (try? Digest(ofFile: file))?.hex.hasPrefix(digest) == false
@@ -76,6 +83,14 @@ struct TaskLabels {
             skipped.add(DataProblem(file: path, line: record.line, error))
           }
         }
+      }
+      if let first = ambiguous.first {
+        let files = first.names.prefix(2).map { (try? images.file($0)) ?? $0 }
+        throw PreparationError.model(
+          path: path,
+          what: "\(ambiguous.count) labels could each belong to several images. For example, "
+            + "\(first.record.image) could be \(files.joined(separator: " or ")). Name the images "
+            + "by their absolute paths, with their extensions")
       }
       if let name = stale.first {
         log.warning(
@@ -102,54 +117,6 @@ struct TaskLabels {
     }
     return TaskSplit.Label(text: text, isHuman: record.source == .human)
   }
-
-  /// A prediction is about the image in `origin`, even if another image has the same name.
-  private func name(of written: String, in labels: String, from origin: String?)
-    throws(DataProblem.Kind) -> String
-  {
-    guard let file = origin.map({ $0 + "/" + written }),
-      FileManager.default.fileExists(atPath: file)
-    else { return try name(of: written, in: labels) }
-    if let found = try? name(of: written, in: labels), let copy = try? images.file(found),
-      FileManager.default.contentsEqual(atPath: realPath(copy), andPath: realPath(file))
-    {
-      return found
-    }
-    return try name(of: file, in: labels)
-  }
-
-  /// Label Studio names an image by its place on the server or in a bucket. It puts eight hex
-  /// digits before the name of an upload, and replaces its spaces.
-  private func nameInLabelStudio(_ written: String) -> String? {
-    guard written.hasPrefix("/data/") || written.contains("://") else { return nil }
-    var path = (written.removingPercentEncoding ?? written).replacing("?d=", with: "")
-    if path.contains("/upload/") { path.replace(/\/[0-9a-f]{8}-([^\/]+)$/) { "/" + $0.1 } }
-    let file = lastPart(of: path)
-    let names = byFileName[file] ?? byFileName[file.replacing("_", with: " ")] ?? []
-    let found = names.count == 1 ? names : names.filter { path.hasSuffix("/" + $0) }
-    return found.max { $0.count < $1.count }
-  }
-
-  /// A path may start at the folder of images or at that of the labels. A file name alone is enough
-  /// if only one image has it.
-  private func name(of written: String, in labels: String) throws(DataProblem.Kind) -> String {
-    let file: String
-    do {
-      file = try images.file(String(written.trimmingPrefix("./")))
-    } catch {
-      if let beside = try? images.file(labelFolder(labels) + "/" + written) {
-        file = beside
-      } else if let names = byFileName[written], names.count == 1 {
-        return names[0]
-      } else if let name = nameInLabelStudio(written) {
-        return name
-      } else {
-        throw error
-      }
-    }
-    let inside = file.hasPrefix(images.path + "/") ? file.dropFirst(images.path.count) : nil
-    return byPath[inside.map { realPath(images.path) + $0 } ?? realPath(file)] ?? file
-  }
 }
 
 /// The key under which `comd predict` records its folder of images, in `FILE.settings`.
@@ -169,8 +136,4 @@ func labelFolder(_ path: String) -> String {
   var isFolder: ObjCBool = false
   _ = FileManager.default.fileExists(atPath: path, isDirectory: &isFolder)
   return isFolder.boolValue ? path : (path as NSString).deletingLastPathComponent
-}
-
-private func realPath(_ path: String) -> String {
-  URL(filePath: path).resolvingSymlinksInPath().path
 }

@@ -39,8 +39,11 @@ public func readLabels(
   if bytes.isJSON() {
     records = JSONRecords(bytes, expected: expected).map { $0.read(LabelRecord.init) }
   } else {
-    records = CSVRecords(bytes, columns: [CaptionFile.imageNames, labelNames], expected: expected)
-      .map { $0.map { LabelRecord(line: $0.line, image: $0.value[0], label: $0.value[1]) } }
+    let columns = [CaptionFile.imageNames + idNames, labelNames]
+    records = CSVRecords(
+      bytes, columns: columns, optional: ["source", "label"], expected: expected
+    )
+    .map { $0.map(LabelRecord.init(row:)) }
   }
   return records.filter { (try? $0.get()).map { !trimmed($0.label).isEmpty } ?? true }
 }
@@ -49,7 +52,17 @@ private let labelNames = [
   "label", "answer", "class", "category", "choice", "transcription", "text",
 ]
 
+/// The columns that name an image, mostly without its extension, if there is no other.
+private let idNames = ["image_id", "id"]
+
 extension LabelRecord {
+  /// - Parameter row: the image, the label or answer, and the columns `source` and `label`.
+  fileprivate init(row: Numbered<[String]>) {
+    self.init(line: row.line, image: row.value[0], label: row.value[1])
+    // As in JSON, a label that someone has added overrides the answer and its source.
+    if row.value[3].isEmpty { source = Source(rawValue: trimmed(row.value[2])) ?? .human }
+  }
+
   fileprivate init(_ numbered: Numbered<JSONValue>) throws(DataProblem.Kind) {
     let (record, line) = (numbered.value, numbered.line)
     // Label Studio's task: the latest annotation that was not skipped counts.
@@ -62,7 +75,10 @@ extension LabelRecord {
       self.init(line: line, image: image, label: texts.compactMap(\.text).joined(separator: ", "))
       return
     }
-    guard let image = try record.image(in: CaptionFile.imageNames) else { throw .missing("image") }
+    let id = idNames.compactMap { record[$0]?.name }.first
+    guard let image = try record.image(in: CaptionFile.imageNames) ?? id else {
+      throw .missing("image")
+    }
     guard let name = labelNames.first(where: { record.member($0) != nil }) else {
       throw .missing("label")
     }
