@@ -198,9 +198,13 @@ def admitted(site):
 
 def one_file_twice(site):
     coordinator = running(site)
+    # The first worker has to hold the name, and the run must outlast the second one's attempts.
+    site.wait_for_log("coordinator", "w1#")
+    site.comd_call("pause", "--dir", site.dir)
     second = site.worker(2, "second", access="w1")
     site.refused(second)
     site.wait_for_log("second", f"with the address {site.network.address(1)}")
+    site.comd_call("resume", "--dir", site.dir)
     return coordinator
 
 
