@@ -106,8 +106,18 @@ public actor LedgerBackend: Backend {
     // A copy, because ThreadSanitizer cannot track the release of shared storage.
     let entries = unwritten.withLock { $0.map { $0 } }
     if entries.isEmpty { return }
-    try ledger.record(entries, as: role, within: limit)
-    // Only now: after a failure, the other requests of this group have to fail too.
+    do {
+      try ledger.record(entries, as: role, within: limit)
+    } catch {
+      // These requests will not be sent, so a later write must not charge them. What has been paid
+      // for waits for that write.
+      var paid: [Ledger.Entry] = []
+      for entry in entries {
+        if case .reserve(let onRefusal) = entry { onRefusal(error) } else { paid.append(entry) }
+      }
+      unwritten.withLock { $0.replaceSubrange(..<entries.count, with: paid) }
+      throw error
+    }
     unwritten.withLock { $0.removeFirst(entries.count) }
   }
 
@@ -144,7 +154,8 @@ public actor LedgerBackend: Backend {
       }
       let refusal = Mutex<(any Error)?>(nil)
       owner.enqueue(.reserve { error in refusal.withLock { $0 = error } })
-      try await owner.write()
+      // A write that had this entry and failed has refused it. Any other failure is not about it.
+      try? await owner.write()
       if let error = refusal.withLock({ $0 }) {
         state.withLock { $0.inFlight -= 1 }
         throw error

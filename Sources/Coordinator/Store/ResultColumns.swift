@@ -27,8 +27,9 @@ extension JobOutcome {
   }
 }
 
-/// The column `probabilities`: three lists of big-endian f32, each after its count, then the two
-/// scores in hundredths if there are any. It is NULL if all are unknown.
+/// The column `probabilities`: three lists of big-endian f32, each after its count, then a
+/// checksum of the features if there are any, then the two scores in hundredths if there are any.
+/// It is NULL if all are unknown.
 struct StoredProbabilities {
   var logprobs: [Float] = []
   var choiceLogprobs: [Float] = []
@@ -42,11 +43,18 @@ struct StoredProbabilities {
       writer.count(list.count)
       for value in list { writer.bigEndian(UInt64(value.bitPattern), 4) }
     }
+    if !features.isEmpty { writer.bigEndian(featureChecksum, 8) }
     if let scores {
       writer.count(scores.firstHundredths)
       writer.count(scores.secondHundredths)
     }
     return writer.bytes
+  }
+
+  /// SQLite has no checksums, and a changed feature is still a valid number. This is FNV-1a over
+  /// words, which notices any change to a single one.
+  private var featureChecksum: UInt64 {
+    features.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1.bitPattern)) &* 0x100_0000_01b3 }
   }
 }
 
@@ -64,6 +72,10 @@ extension StoredProbabilities {
     try self.init(
       logprobs: list(in: .logprobs), choiceLogprobs: list(in: .logprobs),
       features: list(in: .features))
+    // The features of comd 2.0.0 have no checksum.
+    if !features.isEmpty, !reader.isAtEnd, try reader.bigEndian(8) != featureChecksum {
+      throw MalformedBytes("the features do not match their checksum")
+    }
     if reader.isAtEnd { return }
     let range = JudgeScores.hundredthsRange
     scores = try JudgeScores(hundredths: reader.count(in: range), reader.count(in: range))

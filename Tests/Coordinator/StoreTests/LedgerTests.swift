@@ -154,6 +154,19 @@ struct LedgerTests {
     #expect(teacher.requests.withLock { $0 } == 0)
   }
 
+  @Test("does not charge later for a request that it could not count")
+  func writableAgain() async throws {
+    let backend = try backend()
+    let database = try Database(backend.ledger.path)
+    try database.execute("ALTER TABLE totals RENAME TO hidden")
+    await #expect(throws: StoreError.self) { try await backend.answer(request(), images: []) }
+    try database.execute("ALTER TABLE hidden RENAME TO totals")
+    _ = try await backend.answer(request(), images: [])
+    #expect(
+      try backend.ledger.totals()[.teacher]?.usage
+        == TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
+  }
+
   @Test("has each answer on disk when it is returned, also with two writers")
   func shared() async throws {
     let (writers, reader) = (try [backend(), backend()], try backend().ledger)

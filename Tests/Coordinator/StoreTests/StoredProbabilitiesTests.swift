@@ -53,6 +53,20 @@ struct StoredProbabilitiesTests {
     #expect(try second.ledger.results(for: [address])[address] == result)
   }
 
+  @Test("notice any flipped bit in a feature, and are also read without a checksum")
+  func features() throws {
+    let features: [Float] = [0.5, -3, 0]
+    let bytes = try #require(StoredProbabilities(features: features).bytes)
+    #expect(try StoredProbabilities(bytes).features == features)
+    #expect(try StoredProbabilities(Array(bytes.dropLast(8))).features == features)
+    // The first three bytes are the counts of the lists.
+    for bit in 8 * 3..<8 * bytes.count {
+      var damaged = bytes
+      damaged[bit / 8] ^= 1 << (bit % 8)
+      #expect(throws: MalformedBytes.self) { try StoredProbabilities(damaged) }
+    }
+  }
+
   @Test(
     "are an error if they are damaged",
     // NaN, a positive value, one logprob for two tokens, a truncated list, a score of 0.
