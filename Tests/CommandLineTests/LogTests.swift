@@ -1,6 +1,7 @@
 import ClusterFixtures
 import Foundation
 import Logging
+import TestSupport
 import Testing
 
 @testable import Comd
@@ -68,5 +69,19 @@ struct LogFileTests {
     #expect(texts[0].count >= 1_000 && texts.allSatisfy { $0.count < 1_050 })
     let numbers = texts.joined().split(separator: "\n").map { Int($0.split(separator: " ")[2]) }
     #expect(numbers == Array(200 - numbers.count..<200))
+  }
+}
+
+@Suite("A worker's log")
+struct WorkerLogTests {
+  @Test("is emptied at its limit, and its end is kept beside it")
+  func rotated() throws {
+    let folder = try TemporaryFolder()
+    let path = try folder.write("log.txt", "0123456789")
+    rotateLog(path, bytesMax: 11)
+    #expect(try String(contentsOfFile: path, encoding: .utf8) == "0123456789")
+    rotateLog(path, bytesMax: 4)
+    #expect(try String(contentsOfFile: path, encoding: .utf8).isEmpty)
+    #expect(try String(contentsOfFile: path + ".1", encoding: .utf8) == "6789")
   }
 }

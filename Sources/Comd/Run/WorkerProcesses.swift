@@ -1,3 +1,4 @@
+import BlobStore
 import Executors
 import Foundation
 
@@ -26,6 +27,14 @@ struct WorkerProcesses {
   /// - Throws: if all workers have exited too many times.
   mutating func run(_ names: [String]) async throws {
     for name in names { try start(name) }
+    let logs = names.map { folder($0) + "/log.txt" }
+    let rotation = Task {
+      while true {
+        for log in logs { rotateLog(log) }
+        try await Task.sleep(for: .seconds(5))
+      }
+    }
+    defer { rotation.cancel() }
     var restarts = 0
     for await (name, exit) in exits.stream {
       running[name] = nil
@@ -69,4 +78,16 @@ struct WorkerProcesses {
     let ids = ProcessIDs(coordinator: getpid(), workers: running.mapValues(\.id))
     try write(try JSONEncoder().encode(ids), toFile: runFolder + "/pids.json")
   }
+}
+
+/// Moves the end of a log that has reached `bytesMax` to `PATH.1`, and empties the log.
+///
+/// It cannot be renamed, because it is a running worker's standard error. A line that is written
+/// meanwhile is lost, and errors are ignored: a log must not end a run.
+func rotateLog(_ path: String, bytesMax: Int = 64 << 20) {
+  guard let size = fileSize(path), size >= bytesMax else { return }
+  if let end = try? readFile(path, offset: size - Int64(bytesMax), length: bytesMax) {
+    try? write(Data(end), toFile: path + ".1")
+  }
+  truncate(path, 0)
 }
