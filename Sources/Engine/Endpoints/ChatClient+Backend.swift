@@ -47,10 +47,11 @@ extension ChatClient: Backend {
   private func outcome(of reply: ChatReply, to request: GenerationRequest, _ images: [InputImage])
     async throws -> JobOutcome
   {
+    // A reply that is paid for is returned even if it stops the client: the next request throws.
     switch reply {
     case .answer(let result, _):
       if let problem = problem(with: result, in: request.form) {
-        try await fail(problem)
+        try? await fail(problem)
       } else {
         streak.succeeded()
         lastAnswered = (request, images)
@@ -58,7 +59,7 @@ extension ChatClient: Backend {
       return .success(result)
     case .unusable(let reason, let usage):
       notify(reason)
-      try await fail(reason)
+      try? await fail(reason)
       return .success(
         GenerationResult(text: "", tokens: [], stop: .stopToken, promptTokens: usage.promptTokens))
     case .refused(let reason, let usage):

@@ -76,7 +76,7 @@ public actor ChatClient {
     if let busy, now - busy.since >= Self.silenceMax {
       return "no request was accepted for \(minutes(now - busy.since)): \(busy.reason)"
     }
-    guard inFlight > 0, now - heardAt >= Self.silenceMax else { return nil }
+    guard inFlight > 0 || isBeingChecked, now - heardAt >= Self.silenceMax else { return nil }
     return "\(address) accepts requests but has not responded for \(minutes(now - heardAt)): "
       + "it may be overloaded or stuck"
   }
@@ -235,6 +235,11 @@ public actor ChatClient {
             let reason = "no reply within \(time.components.seconds) s, unlike other requests"
             // Only a few requests are hedged (sent twice) at a time.
             return isHedged ? .incomplete(reason, .unreported).from(address) : .trouble(reason)
+          } else if time >= options.patienceAlone ?? patience.alone(maxTokens: maxTokens),
+            inFlight <= Self.sentAgainMax
+          {
+            // With more requests in flight, it may be waiting in the server's queue.
+            return .trouble("\(address): no reply within \(time.components.seconds) s")
           }
           lookLater()
           continue
@@ -266,10 +271,12 @@ public actor ChatClient {
       let sent = now
       onSend(sent)
       let reply: ChatReply
+      var received: HTTPReply?
       var usage = TokenUsage.unreported
       defer { requestMeter?.settle(usage) }
       do {
         let response = try await post(endpoint.url, key: endpoint.key, body.json, within: limit)
+        received = response
         reply = readReply(response, to: request, maxTokens: body.maxTokens).from(response.address)
       } catch let failure as HTTPFailure {
         reply = await read(failure).from(address)
@@ -277,6 +284,7 @@ public actor ChatClient {
       let wasSlow = patience.shortest.map { now - sent >= $0 } ?? false
       usage = reply.usage(wasSlow: wasSlow, isProbe: isProbe)
       streak.requests += usage.requests
+      if let received { try requireSameModel(in: received) }
       if case .answer = reply { parameters.accept(body.parameters) }
       guard case .refused(let reason, _) = reply,
         let name = parameters.refuse(oneOf: body.parameters, namedIn: reason)

@@ -72,8 +72,16 @@ extension ChatClient {
     public var refused: Set<String> = []
     /// Receives each parameter or request format that the server refuses.
     public var onRefusal: @Sendable (String) -> Void = { _ in }
+    /// Whether the client stops when a reply names another model than earlier ones.
+    public var requiresOneModel = false
+    /// What `onReportedModel` has received in an earlier process.
+    public var reportedModel: String?
+    /// Receives the model that the first reply names.
+    public var onReportedModel: @Sendable (String) -> Void = { _ in }
     /// Receives, once each, what the user should know about the endpoint.
     public var onNotice: @Sendable (String) -> Void = { _ in }
+    /// In place of `RequestPatience.alone`, which a test cannot wait for.
+    var patienceAlone: Duration?
 
     public init() {}
   }

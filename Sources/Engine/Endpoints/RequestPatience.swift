@@ -24,6 +24,12 @@ struct RequestPatience: Sendable {
   func last(maxTokens: Int) -> Duration? {
     longest.map { max(.seconds(30) + .milliseconds(200) * maxTokens, $0 * 20) }
   }
+
+  /// The time after which a request counts as lost although no other has completed meanwhile, as
+  /// happens to the first request of a command, and to the last.
+  func alone(maxTokens: Int) -> Duration {
+    last(maxTokens: maxTokens).map { max(.seconds(120), $0 * 2) } ?? .seconds(600 + maxTokens)
+  }
 }
 
 /// How often and for how long the server has rejected one request as overloaded.

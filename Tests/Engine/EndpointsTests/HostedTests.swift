@@ -184,6 +184,28 @@ struct HostedTests {
     #expect(error?.description.contains(cause) == true && server.requests.count < 20)
   }
 
+  @Test("has every paid reply returned, also the invalid one at which the client stops")
+  func lastInvalid() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("I can't help with that.")) }
+    defer { server.close() }
+    let asked = client(server)
+    var returned = 0
+    while returned < 20, (try? await asked.answer(question(returned))) != nil { returned += 1 }
+    #expect(returned < 20 && returned == server.requests.count)
+  }
+
+  @Test("is asked again if its only request hangs")
+  func hanging() async throws {
+    let server = try ScriptedServer { number, _ in
+      number == 1 ? .late(.seconds(30), .json(completion("late"))) : .json(completion("again"))
+    }
+    defer { server.close() }
+    var options = tally.options
+    options.patienceAlone = .seconds(2)
+    let asked = ChatClient(ChatEndpoint(url: server.url, model: "m"), options)
+    #expect(try await texts(asked, count: 1) == ["again"])
+  }
+
   @Test("may reject many images in a row, but not its probes as well", arguments: [true, false])
   func rejections(answersProbes: Bool) async throws {
     let server = try ScriptedServer { _, body in

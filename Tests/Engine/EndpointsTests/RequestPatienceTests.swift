@@ -16,6 +16,16 @@ struct RequestPatienceTests {
     #expect(patience.second == .seconds(480) && patience.last(maxTokens: 24) == .seconds(2400))
   }
 
+  @Test("is minutes, and not an hour, for a request that has no others to be compared with")
+  func alone() {
+    var patience = RequestPatience()
+    #expect(patience.alone(maxTokens: 24) == .seconds(624))
+    patience.answered(after: .seconds(1))
+    #expect(patience.alone(maxTokens: 24) == .seconds(120))
+    patience.answered(after: .seconds(60))
+    #expect(patience.alone(maxTokens: 24) == .seconds(2_400))
+  }
+
   @Test("allows a slow model one second per token")
   func slow() {
     #expect(RequestPatience.most(maxTokens: 32_000) >= .seconds(32_000))
