@@ -27,7 +27,8 @@ public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
   package init(_ error: any Error) {
     switch error {
     case let error as ComdError: self = error
-    case is InputError, is SettingsError, BlobError.taken, StoreError.blob(.taken):
+    case is InputError, is SettingsError, BlobError.taken, StoreError.blob(.taken),
+      StoreError.notPlainFile:
       self = .invalidInput("\(error)")
     case is CancellationError: self = .stopped("stopped")
     default: self = .failed("\(error)")

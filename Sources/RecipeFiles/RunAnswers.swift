@@ -12,9 +12,12 @@ package struct RunAnswers: Codable, Sendable {
     /// Relative to `folder`, or absolute.
     package var name: String
     package var digest: Digest
-    /// Each is nil if there is no valid one. The student is not asked about its training images.
+    /// A valid and complete answer of this run's teacher. A model's answer that came as `--labels`
+    /// is never one, because nothing shows which model gave it.
     package var teacher: String?
+    /// Nil if it is invalid. The student is not asked about its training images.
     package var student: String?
+    /// A person's label.
     package var label: String?
     /// True if the teacher was asked, but its reply is invalid or truncated.
     package var isIncomplete: Bool?
@@ -37,33 +40,49 @@ package struct RunAnswers: Codable, Sendable {
 
   /// Nil unless the run has a task, and is finished.
   package static func read(from store: RunStore) throws -> RunAnswers? {
-    try store.largeValue(fact)
+    guard var answers: RunAnswers = try store.largeValue(fact) else { return nil }
+    // The teacher is not asked about a labeled training image, but comd 2.0.0 stored a model's
+    // label as its answer.
+    let planned = try store.taskPlan()?.split.training ?? []
+    let labeled = Set(planned.filter { $0.label != nil }.map(\.digest))
+    for index in answers.training.indices where labeled.contains(answers.training[index].digest) {
+      answers.training[index].teacher = nil
+    }
+    return answers
   }
 }
 
 extension TaskResults {
   func runAnswers() throws -> RunAnswers {
-    func image(_ item: TaskSplit.Item, teacher: String?, student: String? = nil) -> RunAnswers.Image
-    {
+    func image(
+      _ item: TaskSplit.Item, teacher: String?, student: String? = nil, wasAsked: Bool
+    ) -> RunAnswers.Image {
       var image = RunAnswers.Image(name: item.name, digest: item.digest)
-      let isHuman = item.label?.isHuman == true
-      (image.teacher, image.student) = (teacher ?? (isHuman ? nil : item.label?.text), student)
-      image.label = isHuman ? item.label?.text : nil
+      image.teacher = teacher
+      image.student = student
+      image.label = item.label?.isHuman == true ? item.label?.text : nil
+      if wasAsked, teacher == nil { image.isIncomplete = true }
       return image
     }
-    let taught = try teacherAnswers(upTo: settings.method.iterations).reduce(
-      into: [Digest: String]()
-    ) {
-      $0[$1.instruction.images[0]] = $1.answer
+    var taught: [Digest: String] = [:]
+    for example in try teacherAnswers(upTo: settings.method.iterations) where !example.isTruncated {
+      taught[example.instruction.images[0]] = example.answer
+    }
+    let training = try store.split(of: plan).training.map {
+      image($0, teacher: taught[$0.digest], wasAsked: $0.label == nil)
     }
     var answers = RunAnswers(
       folder: settings.data.images, seed: settings.method.seed, validation: [], evaluated: [],
-      training: try store.split(of: plan).training.map { image($0, teacher: taught[$0.digest]) })
+      training: training)
     var groups = Set<Int>()
-    for row in try evaluatedImages() {
+    for (item, row) in try evaluatedImages().enumerated() {
       let isIndependent =
         row.isValidation && row.image.group.map { groups.insert($0).inserted } ?? true
-      let own = image(row.image, teacher: row.teacher, student: row.student?.text)
+      // A choice or a document is complete even at the token limit.
+      let isTruncated = definition.answer == .text && teacher[item]?.stop.isTruncated == true
+      let own = image(
+        row.image, teacher: isTruncated ? nil : row.teacher, student: row.student?.text,
+        wasAsked: true)
       if isIndependent { answers.validation.append(own) } else { answers.evaluated.append(own) }
     }
     return answers

@@ -23,16 +23,25 @@ extension TaskResults {
     (card.features, card.appearance) = (isFrozen ? probed?.features : nil, plan.appearance)
     card.teacherResolution = settings.endpoints[.teacher]?.imageSide ?? task.limitedSide
     card.pixelMapping = task.pixelMapping
+    card.teacher = try store.ledger.pinnedTeacher().map {
+      TeacherIdentity(name: teacherName, digest: $0)
+    }
     return [
       TaskCard.fileName: [UInt8](try RunReport.encoder().encode(card)),
       "README.md": Array(modelCard(verdict).utf8),
     ]
   }
 
+  /// Without its folder, which is not for others to see.
+  private func name(_ model: ModelSettings) -> String {
+    model.hubName?.repository ?? lastPart(of: model.path)
+  }
+
+  private var teacherName: String {
+    settings.endpoints[.teacher]?.model ?? name(settings.models.teacher)
+  }
+
   private func modelCard(_ verdict: Verdict) -> String {
-    func name(_ model: ModelSettings) -> String {
-      model.hubName?.repository ?? lastPart(of: model.path)
-    }
     func row(_ title: String, _ share: Verdict.Proportion?) -> String? {
       guard let share else { return nil }
       let percents = [share.value, share.interval.lowerBound, share.interval.upperBound]
@@ -47,18 +56,18 @@ extension TaskResults {
     if let accuracy = verdict.accuracy {
       rows += [row("Accuracy", accuracy.student), row("The teacher's accuracy", accuracy.teacher)]
     }
-    // A server may have supplied the name.
-    let teacher = plain(settings.endpoints[.teacher]?.model ?? name(settings.models.teacher))
     // A local encoder's path is not for others to see.
     let encoder = probed?.report.chosen.student.wholeMatch(of: /(.+):(\d+):(\d+)/)
     let origin =
       encoder.map {
         let model = $0.1.hasPrefix("/") ? lastPart(of: String($0.1)) : String($0.1)
-        return "A classifier on \($0.3) layers of `\(model)`, \(isFrozen ? "fitted" : "fine-tuned")"
-      } ?? "Fine-tuned from `\(name(settings.models.student))`"
+        let training = isFrozen ? "fitted" : "fine-tuned"
+        return "A classifier on \($0.3) layers of \(Markdown.code(model)), \(training)"
+      } ?? "Fine-tuned from \(Markdown.code(name(settings.models.student)))"
     let answers =
-      definition.choices.map { "One of: " + $0.names.joined(separator: ", ") }
-      ?? definition.schema.map { "A JSON document of this schema:\n\n    " + $0 } ?? "Free text."
+      definition.choices.map { "One of:\n\n" + Markdown.block($0.names.joined(separator: "\n")) }
+      ?? definition.schema.map { "A JSON document of this schema:\n\n" + Markdown.block($0) }
+      ?? "Free text."
     return """
       ---
       library_name: transformers
@@ -70,10 +79,10 @@ extension TaskResults {
       # A student for one task
 
       \(origin) on \(verdict.trainingImages) images, with \
-      `\(teacher)` as the teacher. The licenses of both models and of the images apply. It is \
-      meant only for this prompt, and for images like those.
+      \(Markdown.code(teacherName)) as the teacher. The licenses of both models and of the images \
+      apply. It is meant only for this prompt, and for images like those.
 
-          \(definition.prompt.replacing("\n", with: "\n    "))
+      \(Markdown.block(definition.prompt))
 
       \(answers)
 
@@ -202,7 +211,7 @@ extension TaskResults {
         line($0.instruction.record ?? "", "training", $0.answer, nil)
       }
       + plan.split.training.compactMap { image in
-        image.label.map { line(image.name, "training", $0.isHuman ? nil : $0.text, nil, label: $0) }
+        image.label.map { line(image.name, "training", nil, nil, label: $0) }
       }
     try Data(("image,split,teacher,student,label\n" + lines.joined()).utf8)
       .write(to: URL(filePath: path), options: .atomic)
@@ -229,9 +238,6 @@ private func isNumberOrSigns(_ text: String) -> Bool {
   text.wholeMatch(of: /[+-][0-9]*[.,]?[0-9]+([eE][+-]?[0-9]+)?%?|[+\/-]+/) != nil
 }
 
-/// A text from outside, without anything that Markdown would interpret.
-private func plain(_ text: String) -> String { text.replacing(/[`<>\[\]]|\p{C}|\v/, with: " ") }
-
 extension Verdict {
   package var modelCardLine: String {
     let more = moreImages.map {
@@ -239,6 +245,6 @@ extension Verdict {
     }
     let sentences = review?.isDeciding == true ? doubts : reservations + [more].compactMap(\.self)
     return "Verdict: **\(outcome.rawValue)**."
-      + ((review?.sentences ?? []) + sentences).map { " " + plain($0) }.joined()
+      + ((review?.sentences ?? []) + sentences).map { " " + Markdown.text($0) }.joined()
   }
 }

@@ -62,6 +62,11 @@ struct FallbackTests {
     #expect(
       kept.count == server.questions.count && kept.allSatisfy { $0["answer"] as? String == "blue" })
 
+    let next = try await predict(
+      "next.jsonl", "--fallback", server.url, "--teacher-model", "m", "--teacher-answers",
+      trial.folder.path("both.teacher.jsonl"))
+    #expect(next.log.contains("the audit continues after 40 images"))
+
     let local = try await predict("local.jsonl", "--fallback", fixture("Transformer/smolvlm"))
     #expect(local.lines.map { $0["source"] as? String } == lines.map { $0["source"] as? String })
   }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import stat
 import tempfile
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -54,6 +55,7 @@ def run(
     options |= task_options(prompt, choices, schema, folder)
     if images is not None and is_dataset(images):
         folder.mkdir(0o700, parents=True, exist_ok=True)
+        require_plain(folder / "dataset")
         exported = export_images(images, folder / "dataset")
         has_types, images = getattr(images, "features", True), exported.images
         if label_column:
@@ -149,8 +151,27 @@ def task_options(
         # Named by content, so that another schema cannot replace that of a started run.
         schema = folder / f"schema-{hashlib.sha256(text).hexdigest()[:8]}.json"
         folder.mkdir(0o700, parents=True, exist_ok=True)
+        require_plain(schema)
         schema.write_bytes(text)
     return {"prompt": prompt, "choices": choices, "schema": schema}
+
+
+def require_plain(path: Path) -> None:
+    """Refuses links and pipes at or below a path that is written in a run's folder.
+
+    The folder may be someone else's, and the program checks it only after these files are written.
+    """
+    try:
+        status = path.lstat()
+    except FileNotFoundError:
+        return
+    if stat.S_ISDIR(status.st_mode):
+        for entry in path.iterdir():
+            require_plain(entry)
+    elif not stat.S_ISREG(status.st_mode) or status.st_nlink > 1:
+        raise FileExistsError(
+            f"{path} is a link or a special file, through which comd does not write: delete it"
+        )
 
 
 def export_images(source: StrPath | Dataset | IterableDataset, folder: Path) -> ExportedDataset:

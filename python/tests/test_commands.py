@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import csv
+import hashlib
 import json
 import os
 import shutil
@@ -95,6 +96,18 @@ class CommandTests(TaskTestCase):
         for setting in ("--what 'ground' ?", "calibration: false", "learning_rate: 0.001"):
             self.assertIn(setting, saved)
         self.assertFalse(Path("runs/first/student").exists())
+
+    def test_a_schema_is_not_written_through_a_link_in_the_run(self):
+        schema = {"type": "boolean"}
+        digest = hashlib.sha256(json.dumps(schema, indent=2).encode()).hexdigest()
+        Path("mine").write_text("mine")
+        os.mkdir("foreign")
+        os.symlink("../mine", f"foreign/schema-{digest[:8]}.json")
+        with self.assertRaisesRegex(FileExistsError, "is a link"):
+            comd.run(
+                teacher="teacher", images="photos", prompt=PROMPT, schema=schema, dir="foreign"
+            )
+        self.assertEqual(Path("mine").read_text(), "mine")
 
     def test_an_interrupt_stops_the_program_and_the_same_call_resumes(self):
         task = TASK | {"images": "photos"}

@@ -55,7 +55,9 @@ package struct Labeling: Sendable {
     if hasStudent {
       // Like a run that resumes, this refuses labels that have been edited.
       let (settings, log) = (run.settings, reporter.serviceLog("coordinator"))
-      try Preparation(settings, io: settings.recipeIO, runFolder: folder, log: log).store.close()
+      let inputs = try Preparation(settings, io: settings.recipeIO, runFolder: folder, log: log)
+      defer { inputs.store.close() }
+      try inputs.requireSameTeacher()
     }
   }
 
@@ -82,6 +84,7 @@ package struct Labeling: Sendable {
 
     let store = try RunStore(folder: run.folder)
     defer { store.close() }
+    defer { refreshReport(of: store, run.reporter) }
     guard let (card, task) = try TaskCard.read(inModel: student),
       let runAnswers = try RunAnswers.read(from: store)
     else { throw ComdError.failed("\(run.folder) has no student; rerun the command") }

@@ -78,17 +78,45 @@ public struct Teacher: Hashable, Sendable {
   }
 }
 
-private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
+extension Teacher {
+  /// Takes the model name that a run has saved, unless the user has named one.
+  ///
+  /// Many servers answer with the model that they have loaded, whatever a request names. So the
+  /// endpoint has to list that name still. One that lists nothing passes: it may not be needed.
+  ///
+  /// - Throws: `invalidInput` if the endpoint lists only other models.
+  mutating func keepServedModel(_ saved: String?) throws {
+    guard isEndpoint, servedModel == nil, let saved else { return }
+    servedModel = saved
+    guard let (url, key) = try? endpoint(for: nil)?.readCredentials() else { return }
+    let reply = try? httpGet(
+      appending(route: "/models", to: url), key: key, within: .seconds(10), staysOnServer: true)
+    let names = modelNames(in: reply?.data ?? Data())
+    if names.isEmpty || names.contains(saved) { return }
+    throw ComdError.invalidInput(
+      "the run's teacher is \(saved), but the endpoint now has "
+        + "\(names.joined(separator: ", ").prefix(300)). Serve the run's teacher again; or, if "
+        + "only its name has changed, pass `--teacher-model \(shellWord(saved))`. For another "
+        + "teacher, pass its name as --teacher-model, and another --dir")
+  }
+}
+
+/// The names in a reply of the route `/models`; empty for any other reply.
+private func modelNames(in reply: Data) -> [String] {
   struct Listing: Decodable {
     struct Model: Decodable { var id: String }
     var data: [Model]
   }
+  return (try? JSONDecoder().decode(Listing.self, from: reply))?.data.map(\.id) ?? []
+}
+
+private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
   let address = appending(route: "/models", to: url)
   let reply = Result {
     try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60), staysOnServer: true)
   }
   let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
-  let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
+  let names = modelNames(in: data)
   if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
   // 501 is "not implemented", which waiting does not change.
   let isAway = status == 0 || status >= 500 && status != 501

@@ -17,7 +17,8 @@ public struct Fallback: Hashable, Sendable {
   /// sample of the others goes to the teacher, too, and shows when it no longer does.
   public var agreement: Double
   /// The JSON Lines file to which the teacher's answers are appended, as labels for the next
-  /// student. Their ledger is beside it, with the extension `.ledger`.
+  /// student. Their ledger is beside it, with the extension `.ledger`. It also keeps the audit,
+  /// which a later `Student` with the same file continues.
   public var answersFile: String
   /// Whether images that are not files, such as those of a server's clients, are saved beside
   /// `answersFile` when the teacher has answered them.
@@ -44,7 +45,10 @@ actor FallbackTeacher {
   private let executor = ThreadExecutor(label: "fallback")
   nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-  private var audit: FallbackAudit
+  private var stored: StoredAudit
+  private var audit: FallbackAudit { stored.audit }
+  /// The images that wait for the teacher.
+  private var waiting = 0
   private let options: Fallback
   private let connect: () throws -> TeacherConnection
   private var connection: TeacherConnection?
@@ -66,7 +70,7 @@ actor FallbackTeacher {
     guard (0.01...0.9999).contains(agreement) else {
       throw ComdError.invalidInput("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95")
     }
-    guard let audit = FallbackAudit(record, agreement: agreement) else {
+    guard let initial = FallbackAudit(record, agreement: agreement) else {
       let needed = ConfidenceRecord.imagesNeeded(for: agreement, students: record.students)
       throw ComdError.invalidInput(
         "an agreement of \(percent(agreement)) cannot be shown on the student's "
@@ -82,22 +86,35 @@ actor FallbackTeacher {
     let budget = Budget(
       try Ledger(beside: fallback.answersFile), amount: teacher.budget, price: teacher.price,
       requestsMax: fallback.maxRequests)
+    var stored = try StoredAudit(
+      initial, of: card, agreement: agreement, in: budget.ledger, reporter)
     // The task's file may be a stranger's.
     reporter.info(
       """
       for \(percent(agreement)) agreement, the teacher gets about \
-      \(percent(record.share(below: audit.threshold))) of the images, and 3 % as a check, with the \
-      prompt \(shortened(task.prompt).debugDescription) and up to \(task.maxTokens) tokens; its \
-      answers are kept in \(fallback.answersFile)
+      \(percent(record.share(below: initial.threshold))) of the images, and 3 % as a check, with \
+      the prompt \(shortened(task.prompt).debugDescription) and up to \(task.maxTokens) tokens; \
+      its answers are kept in \(fallback.answersFile)
       """)
     func connect() throws -> TeacherConnection {
       try TeacherConnection(
         teacher, for: task, card, budget, on: compute, mayBeAway: true, reporter)
     }
-    do { connection = try connect() } catch let reason as EndpointAway {
+    do {
+      let connected = try connect()
+      stored.use(teacher: connected.digest)
+      connection = connected
+    } catch let reason as EndpointAway {
       reporter.warning("starting without the teacher: \(reason)")
     }
-    (self.audit, options, self.connect, self.reporter) = (audit, fallback, connect, reporter)
+    if stored.audit.isAlerted {
+      reporter.warning(
+        "in earlier calls, the student was confident but often disagreed with the teacher, which "
+          + "therefore gets more images. To start over, use another --teacher-answers")
+    } else if stored.earlierImages > 0 {
+      reporter.info("the audit continues after \(stored.earlierImages) images of earlier calls")
+    }
+    (self.stored, options, self.connect, self.reporter) = (audit, fallback, connect, reporter)
   }
 
   /// The teacher's prediction if it gets the image and answers; otherwise the student's, which is
@@ -107,8 +124,9 @@ actor FallbackTeacher {
   func prediction(
     for image: InputImage, at position: Int, _ own: Prediction, confidence: Double
   ) async throws -> Prediction {
-    guard let reason = audit.reason(forAskingAt: position, confidence: confidence) else {
-      audit.addKept()
+    defer { stored.saveNowAndThen() }
+    guard let reason = stored.reason(forAskingAt: position, confidence: confidence) else {
+      stored.audit.addKept()
       return own
     }
     var marked = own
@@ -143,6 +161,12 @@ actor FallbackTeacher {
     _ image: InputImage, _ reason: FallbackAudit.Reason, _ own: Prediction, _ confidence: Double
   ) async throws -> Prediction {
     let teacher = try connected()
+    waiting += 1
+    defer {
+      waiting -= 1
+      // A library's caller may exit at any time. Answers that overlap share one write.
+      if waiting == 0 { stored.save() }
+    }
     let (answer, reply) =
       if let client = teacher.client {
         try await race(
@@ -158,7 +182,8 @@ actor FallbackTeacher {
     } else {
       kept.add(task.value(of: answer.text), about: image)
     }
-    switch audit.add(reason, confidence: confidence, agrees: task.agree(own.answer, answer.text)) {
+    let agrees = task.agree(own.answer, answer.text)
+    switch stored.audit.add(reason, confidence: confidence, agrees: agrees) {
     case .fallen(let errors, let count):
       reporter.warning(
         """
@@ -182,6 +207,12 @@ actor FallbackTeacher {
   }
 
   func finish() async {
+    stored.save()
+    if stored.earlierImages == 0, stored.images < 300 {
+      reporter.info(
+        "the audit has seen only \(stored.images) images. It continues in later calls with the "
+          + "same --teacher-answers (\(kept.path))")
+    }
     if unchecked > 0 {
       reporter.warning(
         "--agreement is not fully checked: the teacher missed \(unchecked) sampled images")
@@ -192,6 +223,7 @@ actor FallbackTeacher {
   private func connected() throws(EndpointAway) -> TeacherConnection {
     do {
       let connected = try connection ?? connect()
+      stored.use(teacher: connected.digest)
       connection = connected
       return connected
     } catch {

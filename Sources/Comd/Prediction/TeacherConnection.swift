@@ -1,8 +1,10 @@
+import BlobStore
 import ChatTemplates
 import CoordinatorRuntime
 import Distillation
 import Domain
 import Endpoints
+import Executors
 import Inference
 import Kernels
 import Settings
@@ -16,10 +18,13 @@ struct TeacherConnection: Sendable {
   let ledger: LedgerBackend
   /// Nil for a model in this process.
   let client: ChatClient?
+  /// See `TeacherIdentity.digest`.
+  let digest: Digest
 
   /// Loads a local model. It blocks.
   ///
   /// - Parameter mayBeAway: see `Teacher.endpoint`.
+  /// - Throws: `invalidInput` if the budget is that of a run with another teacher.
   init(
     _ teacher: Teacher, for task: ImageTask, _ card: TaskCard, _ budget: Budget,
     on compute: Compute,
@@ -32,6 +37,8 @@ struct TeacherConnection: Sendable {
     if var endpoint = try teacher.endpoint(for: task, mayBeAway: mayBeAway) {
       endpoint.pixelMapping = card.pixelMapping
       (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
+      digest = endpoint.digest
+      try Self.compare(digest, named: endpoint.model, with: card, budget.ledger, reporter)
       backend = try budget.client(of: endpoint) { reporter.warning($0) }
     } else {
       var path = try mappedModel(ModelSource.path(of: teacher.model, reporter), card.pixelMapping)
@@ -39,6 +46,8 @@ struct TeacherConnection: Sendable {
         try teacher.resolution?.teacherSide(for: task).flatMap {
           try limitedModel(path, toSide: $0)
         } ?? path
+      digest = try ModelManifest(ofModelAt: path).digest
+      try Self.compare(digest, named: teacher.model, with: card, budget.ledger, reporter)
       let precision = defaultPrecision(ofModel: path, allows8Bit: true)
       (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
       backend = try LocalBackend(loading: path, precision, on: compute)
@@ -48,6 +57,30 @@ struct TeacherConnection: Sendable {
       task, prompt, identity: identity, on: ledger, calibrates: card.teacherCalibration, reporter)
   }
 
+  /// Compares a model with the student's teacher.
+  ///
+  /// A run's verdict and certificates are about one teacher, so another is refused. A fallback
+  /// belongs to no run, and audits whichever teacher it has, so there it is only a warning.
+  private static func compare(
+    _ digest: Digest, named name: String, with card: TaskCard, _ ledger: Ledger,
+    _ reporter: Reporter
+  ) throws {
+    let pinned = try ledger.pinnedTeacher()
+    guard let expected = pinned ?? card.teacher?.digest, expected != digest else { return }
+    let own = card.teacher.map { " (\(shortened($0.name)))" } ?? ""
+    let remedy =
+      "Use that model, with the same --teacher-extra-body and --teacher-resolution. If its "
+      + "endpoint now has it under another name, pass the old one as --teacher-model"
+    guard pinned == nil else {
+      throw ComdError.invalidInput(
+        "\(name) is not the teacher of this run\(own), or is asked in another way, so its answers "
+          + "cannot count as that teacher's. \(remedy)")
+    }
+    reporter.warning(
+      "the threshold was validated against another teacher\(own), so --agreement may not hold "
+        + "for \(name). \(remedy)")
+  }
+
   /// Checks an endpoint, and reports its outages during the work.
   func watching<Value: Sendable>(
     _ reporter: Reporter, _ work: @escaping @Sendable () async throws -> Value
@@ -55,5 +88,17 @@ struct TeacherConnection: Sendable {
     try await model.prepare()
     guard let client else { return try await work() }
     return try await ledger.watching(client, reporter, work)
+  }
+}
+
+extension ModelManifest {
+  /// The manifest by which a run identifies a local model. It reads all files of the model.
+  fileprivate init(ofModelAt path: String) throws {
+    let files = concurrentMap(try ModelFiles(path).paths, chunk: 1) { file in
+      Result {
+        File(path: lastPart(of: file), size: fileSize(file) ?? 0, sha256: try Digest(ofFile: file))
+      }
+    }
+    try self.init(files: files.map { try $0.get() })
   }
 }

@@ -42,7 +42,7 @@ extension RunReport {
   ///
   /// - Throws: `ComdError` if the report is missing or invalid.
   package init(runFolder: String) throws {
-    try RunStore.requireCurrentFormat(of: runFolder)
+    try RunStore.checkFolder(runFolder)
     let path = URL(fileURLWithPath: runFolder).appendingPathComponent("report.json").path
     guard let data = FileManager.default.contents(atPath: path) else {
       throw ComdError.failed(
@@ -59,11 +59,10 @@ extension RunReport {
     } catch {
       throw ComdError.failed("\(path) is not a valid run report: \(error)")
     }
-    let counts = (costs ?? []).flatMap(\.models.values).flatMap { cost in
-      WorkCost.counts.map { cost[keyPath: $0] }
-    }
-    if let invalid = counts.first(where: { !WorkCost.countRange.contains($0) }) {
-      throw ComdError.failed("\(path) is corrupt: `costs` has the invalid count \(invalid)")
+    var check = NumberCheck()
+    if let invalid = check.firstInvalid(in: self, named: "the report") {
+      throw ComdError.failed(
+        "\(path) is corrupt: \(invalid) is out of range. To write it again, rerun `comd run`")
     }
   }
 

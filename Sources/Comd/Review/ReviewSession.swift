@@ -57,6 +57,9 @@ package actor ReviewSession {
   private var report: RunReport
   private var state: ReviewState
   private var (mayDraw, wantsSuspects, isPublished) = (false, false, true)
+  /// How many more rounds may be drawn. Each request of the page allows a few, so that the teacher
+  /// is not asked while nobody is there.
+  private var roundsAllowed = 0
   private var student: Predictor?
 
   package init(run folder: String, _ reporter: Reporter) throws {
@@ -121,6 +124,7 @@ package actor ReviewSession {
         thumbnail(file.read(), name: image.name, mapping: card.pixelMapping, edge: 1_280))
     default: return nil
     }
+    roundsAllowed = 4
     let waiting = open(amongSuspects: amongSuspects)
     let item = waiting.first.map { image in
       let both = [image.teacher ?? "", image.student ?? ""]
@@ -190,26 +194,27 @@ package actor ReviewSession {
   package func publish() throws {
     if isPublished { return }
     let review: Verdict.Review? = state.decisions.isEmpty ? nil : review
-    let before = report.verdict?.modelCardLine
     report.verdict?.setReview(review)
     try store.setValue(RunStore.reviewFact, review)
-    try write(RunReport.encoder().encode(report), toFile: folder + "/report.json")
+    try report.updateUsage(from: store)
+    try report.save(in: folder)
     let file = folder + "/student/README.md"
-    if let before, let now = report.verdict?.modelCardLine,
+    if let line = report.verdict?.modelCardLine,
       let text = try? String(contentsOfFile: file, encoding: .utf8)
     {
-      try write(Data(text.replacing(before, with: now).utf8), toFile: file)
+      let edited = text.replacing(/^Verdict: \*\*.*/.anchorsMatchLineEndings(), with: line)
+      try write(Data(edited.utf8), toFile: file)
     }
-    try writeReportPage(report, runFolder: folder, toFile: folder + "/report.html")
     isPublished = true
   }
 
   // MARK: More images
 
-  /// Until it is cancelled: draws images while few disagreements wait, and publishes the verdict.
+  /// Until it is cancelled: draws images while the page is open and few disagreements wait, and
+  /// publishes the verdict.
   ///
-  /// - Parameter limit: the most images that are drawn, over all calls.
-  package func work(teacher: Teacher?, limit: Int) async throws {
+  /// - Parameter limit: see `ReviewBudget`.
+  package func work(teacher: Teacher?, limit: Int?) async throws {
     isPublished = state.decisions.isEmpty
     mayDraw = teacher != nil
     try await race(
@@ -236,27 +241,32 @@ package actor ReviewSession {
     return predictor
   }
 
-  private func draw(from teacher: Teacher, limit: Int) async throws {
+  private func draw(from teacher: Teacher, limit: Int?) async throws {
     defer { mayDraw = false }
+    defer { refreshReport(of: store, reporter) }
+    let allowed = try ReviewBudget(teacher, limit: limit, drawn: state.drawn.count, store)
+    let connection = try TeacherConnection(
+      allowed.teacher, for: task, card, allowed.budget, on: InferenceOptions().compute(), reporter)
+    guard allowed.images > 0 else {
+      return reporter.warning(
+        "the request limit is used up, so no images are drawn. To allow further ones, pass "
+          + "--max-teacher-requests \(state.drawn.count + ReviewBudget.defaultImages)")
+    }
     var random = SeededRandom(seed: answers.seed, "review")
     let known = Set((answers.all + state.drawn).map(\.name))
     var names = try ImageListing.sample(
-      known.count + 2 * limit, of: answers.folder, seed: random.next()
+      known.count + 2 * allowed.images, of: answers.folder, seed: random.next()
     ).names.filter { !known.contains($0) }[...]
     var seen = Set((answers.all + state.drawn).map(\.digest))
-    let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
-    let budget = Budget(
-      store.ledger, amount: teacher.budget, price: teacher.price,
-      requestsMax: sent + limit + max(8, limit / 25))
-    let connection = try TeacherConnection(
-      teacher, for: task, card, budget, on: InferenceOptions().compute(), reporter)
     var images: [InputImage] = []
-    while images.count < limit - state.drawn.count, let name = names.popFirst() {
+    while images.count < allowed.images, let name = names.popFirst() {
       guard var image = try? InputImage(file: path(of: name)), seen.insert(image.digest).inserted
       else { continue }
       image.name = name
       images.append(image)
     }
+    reporter.announce(sending: images, of: answers.folder, prompt: task.prompt)
+    while roundsAllowed == 0 { try await Task.sleep(for: .milliseconds(200)) }
     do {
       try await connection.watching(reporter) { [images] in
         try await self.draw(images, from: connection.model)
@@ -270,15 +280,19 @@ package actor ReviewSession {
     let (student, reporter) = (try predictor(), reporter)
     for start in stride(from: 0, to: images.count, by: Self.round) {
       // Once the result is clear, only a person who continues causes requests.
-      while open().count >= (review.better == nil ? Self.ahead : 1) {
+      while roundsAllowed == 0 || open().count >= (review.better == nil ? Self.ahead : 1) {
         try await Task.sleep(for: .milliseconds(200))
       }
+      roundsAllowed -= 1
       let drawn = try await Reporter { _ in }.map(
         Array(images[start...].prefix(Self.round)), "", unit: ""
       ) { image in
         var row = RunAnswers.Image(name: image.name, digest: image.digest)
         do {
-          row.teacher = try await teacher.answer(image).answer.text
+          let answer = try await teacher.answer(image).answer
+          // A choice or a document is complete even at the token limit.
+          let isTruncated = answer.isTruncated && teacher.task.answer == .text
+          if isTruncated { row.isIncomplete = true } else { row.teacher = answer.text }
           row.student = try? await student.predict(image).get().answer
           try Task.checkCancellation()
         } catch ComdError.unanswered(let problem) {
@@ -296,10 +310,14 @@ package actor ReviewSession {
       $0.label == nil && $0.teacher != nil
     }
     let student = try predictor()
-    let predictions = try await reporter.map(
-      images.map { path(of: $0.name) }, "predicting", unit: "images"
-    ) {
-      try? await student.predict(file: $0).get()
+    let files = images.map { (path: path(of: $0.name), digest: $0.digest) }
+    let predictions = try await reporter.map(files, "predicting", unit: "images") {
+      file -> Prediction? in
+      // The teacher's answer is about the content that the file had in the run.
+      guard let image = try? InputImage(file: file.path), image.digest == file.digest else {
+        return nil
+      }
+      return try? await student.predict(image).get()
     }
     try Task.checkCancellation()
     let suspects = zip(images, predictions).compactMap {

@@ -76,7 +76,7 @@ public struct Run: Sendable {
   {
     (self.folder, self.resultsFrom, self.reporter) = (folder, resultsFrom, reporter)
     for run in [folder, resultsFrom].compactMap(\.self) {
-      try RunStore.requireCurrentFormat(of: run)
+      try RunStore.checkFolder(run)
     }
     let (settings, path): (ClusterSettings, String)
     switch source {

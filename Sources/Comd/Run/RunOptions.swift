@@ -181,9 +181,7 @@ extension RunOptions {
     let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
     try requireConsistency()
     var teacher = teacher
-    if teacher.isEndpoint {
-      teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model
-    }
+    try teacher.keepServedModel(saved?.endpoints[.teacher]?.model)
     let endpoint = try teacher.endpoint(for: task)
     let models = ModelsSettings(
       teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
@@ -226,6 +224,8 @@ extension RunOptions {
     settings.task?.labels = task.labels.filter(exists)
     settings.coordinator = CoordinatorSettings()
     if !images.isEmpty { settings.data.images = absolutePath(images) }
+    let paths = (images.isEmpty ? [settings.data.images] : []) + (settings.task?.labels ?? [])
+    if !paths.isEmpty { reporter.info("as in \(run), reading \(paths.joined(separator: ", "))") }
     var endpoint = settings.endpoints[.teacher]
     var teacher = teacher
     (teacher.resolution, settings.data.validationSize) = (nil, nil)
@@ -233,7 +233,7 @@ extension RunOptions {
       self.teacher.resolution.map { $0.teacherSide(for: task.definition) }
       ?? endpoint.map(\.imageSide)
     if teacher != Teacher("") {
-      if teacher.isEndpoint { teacher.servedModel = teacher.servedModel ?? endpoint?.model }
+      try teacher.keepServedModel(endpoint?.model)
       endpoint = try teacher.endpoint(for: task.definition)
       settings.models.teacher =
         endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint

@@ -70,7 +70,7 @@ struct RunFolderOption: ParsableArguments {
   func validate() throws { try Self.validate(folder) }
 
   static func validate(_ folder: String) throws {
-    do { try RunStore.requireCurrentFormat(of: folder) } catch {
+    do { try RunStore.checkFolder(folder) } catch {
       throw ValidationError("\(error).")
     }
   }

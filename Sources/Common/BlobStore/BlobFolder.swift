@@ -50,7 +50,7 @@ public struct BlobFolder: Sendable {
 
   /// Updates a blob's last-used time on disk; does nothing if the blob is absent or linked.
   public func touch(_ digest: Digest) {
-    if !isLinked(digest) { utimensat(AT_FDCWD, path(digest), nil, 0) }
+    if !isLinked(digest) { utimensat(AT_FDCWD, path(digest), nil, AT_SYMLINK_NOFOLLOW) }
   }
 
   /// Makes a file a blob without copying it, if the file system allows a hard link. Its owner may
@@ -215,6 +215,8 @@ public struct BlobFolder: Sendable {
     defer { unlink(temporary) }
     let file = try TemporaryFile(path: temporary)
     try file.copy(from: path(blob))
+    // In someone else's folder, a blob may be a link to a private file.
+    guard try Digest(ofFile: temporary) == blob else { throw quarantined(blob) }
     try file.publish(as: target, isReadSoon: false)
   }
 }

@@ -75,8 +75,10 @@ public final class AdminClient: Sendable {
   /// - Parameter runFolder: a run's folder on this machine, whose coordinator is running.
   public init(runFolder: String) throws {
     let folder = RunFolder(path: runFolder)
+    // The file may be someone else's, so it must not lead to another machine.
     guard let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence),
-      presence.failure == nil, kill(presence.pid, 0) == 0
+      presence.failure == nil, kill(presence.pid, 0) == 0,
+      presence.control == local(presence.control)
     else { throw AdminError.notRunning(folder: runFolder, OfflineState(folder)) }
     let ring = try KeyRing(reading: presence.keys)
     access = try AccessFile(reading: ring.adminAccessPath)

@@ -210,9 +210,12 @@ package final class FileDigestCache: Sendable {
   func isAvailable(_ digest: Digest) -> Bool { file(of: digest) != nil || blobs.has(digest) }
 
   /// The content of a user's file, or of a blob that the run has stored.
+  ///
+  /// It is verified: the inventory of someone else's run may name any of this user's files.
   package func content(of digest: Digest) throws -> [UInt8] {
     guard let file = file(of: digest) else { return try blobs.read(digest) }
-    return [UInt8](try Data(contentsOf: URL(filePath: file.path)))
+    let bytes = [UInt8](try Data(contentsOf: URL(filePath: file.path)))
+    return Digest(hashing: bytes) == digest ? bytes : try blobs.read(digest)
   }
 
   /// The number of cached digests.

@@ -156,6 +156,10 @@ extension KeyRing {
   }
 
   private static func read<Value: Decodable>(_ path: String) throws -> Value {
-    try JSONDecoder().decode(Value.self, from: Data(contentsOf: URL(filePath: path)))
+    // Opening a pipe would block.
+    if FileManager.default.fileExists(atPath: path), fileSize(path) == nil {
+      throw KeyRingError(path: path, what: "it is not a regular file")
+    }
+    return try JSONDecoder().decode(Value.self, from: Data(contentsOf: URL(filePath: path)))
   }
 }

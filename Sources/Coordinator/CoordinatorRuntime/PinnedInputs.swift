@@ -1,4 +1,4 @@
-import Domain
+package import Domain
 import Foundation
 import BlobStore
 package import Logging
@@ -17,7 +17,7 @@ extension RunStore {
     let (files, folder) = (settings.inputFiles + io.pinnedFiles, RunFolder(path: self.folder))
     var now = settings.pinnedValues.mapValues { Digest(hashing: $0.utf8).hex }
     for role in ModelRole.allCases {
-      now["models.\(role.rawValue).endpoint"] = settings.endpoints[role]?.digest.hex ?? "none"
+      now[endpointKey(role)] = settings.endpoints[role]?.digest.hex ?? "none"
     }
     for input in files { now[input.key] = try input.digest(fileDigests) }
     let before: [String: String] = try value(Fact.pinned) ?? [:]
@@ -42,6 +42,7 @@ extension RunStore {
       try? FileManager.default.removeItem(atPath: folder.skipped)
     }
     try setValue(Fact.pinned, before.merging(now) { $1 })
+    try setValue(TeacherLimits.fact, TeacherLimits(settings))
   }
 
   /// Imports the results of an earlier run, and what the recipe keeps of it.
@@ -59,6 +60,18 @@ extension RunStore {
       throw PreparationError.otherModel(role: role, path: path, folder: folder)
     }
     try setFact(Fact.model(role), model.hex)
+  }
+}
+
+private func endpointKey(_ role: ModelRole) -> String { "models.\(role.rawValue).endpoint" }
+
+extension Ledger {
+  /// The digest of the teacher of the run that this ledger belongs to; nil if it belongs to none.
+  package func pinnedTeacher() throws -> Digest? {
+    guard let text = try fact(Fact.pinned) else { return nil }
+    let pinned = try JSONDecoder().decode([String: String].self, from: Data(text.utf8))
+    if let endpoint = pinned[endpointKey(.teacher)].flatMap({ Digest(hex: $0) }) { return endpoint }
+    return try fact(Fact.model(ModelRole.teacher.rawValue)).flatMap { Digest(hex: $0) }
   }
 }
 

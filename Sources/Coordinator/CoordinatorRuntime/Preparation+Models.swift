@@ -21,6 +21,13 @@ extension Preparation {
       model.path, model.chatTemplate, as: role.rawValue, isExternal: settings.isExternal(role))
   }
 
+  /// Checks that a local teacher still has the files that the run was started with.
+  ///
+  /// - Throws: `PreparationError.otherModel`.
+  package func requireSameTeacher() throws {
+    if settings.endpoints[.teacher] == nil { _ = try model(settings.models.teacher, .teacher) }
+  }
+
   /// The digest of the model for encoder distillation; nil if the run has none.
   func encoderTeacher(for student: CheckedModel?) throws -> Digest? {
     guard let path = settings.encoderDistillation?.teacher.path, let student else { return nil }

@@ -10,12 +10,22 @@ public struct OperatorKey: Codable, Sendable {
   public private(set) var address: String?
   /// The process that serves it.
   private var process: Int32?
+  /// The inode of the folder in which the key was generated. A copy of the folder has another.
+  private var inode: UInt64?
 
   private static func path(_ runFolder: String) -> String { runFolder + "/dashboard.json" }
 
-  /// Loads the key, or generates one.
+  private static func inode(of folder: String) -> UInt64? {
+    var status = stat()
+    return unsafe stat(folder, &status) == 0 ? UInt64(status.st_ino) : nil
+  }
+
+  /// Loads the key, or generates one. A key that has come with a copy of the folder is not used,
+  /// because whoever sent the copy knows it.
   public init(runFolder: String) throws {
-    if let known = JSONDecoder().decode(Self.self, fromFile: Self.path(runFolder)) {
+    if let known = JSONDecoder().decode(Self.self, fromFile: Self.path(runFolder)),
+      let inode = known.inode, inode == Self.inode(of: runFolder)
+    {
       self = known
     } else {
       key = (0..<8).map { _ in String(format: "%08x", UInt32.random(in: 0...UInt32.max)) }.joined()
@@ -30,6 +40,7 @@ public struct OperatorKey: Codable, Sendable {
     let path = Self.path(runFolder)
     try FileManager.default.createDirectory(
       atPath: runFolder, withIntermediateDirectories: true)
+    inode = Self.inode(of: runFolder)
     let isWritten = FileManager.default.createFile(
       atPath: path, contents: try JSONEncoder().encode(self),
       attributes: [.posixPermissions: 0o600])

@@ -27,7 +27,8 @@ public struct Ledger: Sendable {
   public typealias Limit = @Sendable ([ModelRole: Total]) throws -> Void
 
   enum Entry: Sendable {
-    /// A request is about to be sent. The closure is called instead if it exceeds the limit.
+    /// A request is about to be sent. The closure is called instead if it exceeds the limit, or
+    /// cannot be written.
     case reserve(onRefusal: @Sendable (any Error) -> Void)
     /// A reserved request has ended.
     case settle(Digest, TokenUsage)
@@ -104,6 +105,9 @@ public struct Ledger: Sendable {
         guard try db.count("PRAGMA user_version") == Self.formatVersion else {
           throw StoreError.io(path: path, reason: "another version of comd has written it; move it")
         }
+        // A run's database has this table, too. The ledgers of comd 2.0.0 lack it.
+        try db.execute(
+          "CREATE TABLE IF NOT EXISTS facts (key TEXT PRIMARY KEY, value TEXT NOT NULL)")
       }
       return db
     }
@@ -148,6 +152,13 @@ public struct Ledger: Sendable {
     try write {
       _ = try $0.run("INSERT OR IGNORE INTO refusals VALUES (?, ?)", [endpoint, parameter])
     }
+  }
+
+  /// A text that commands keep with the answers. In a run, these are the run's facts.
+  public func fact(_ key: String) throws(StoreError) -> String? { try read { try $0.fact(key) } }
+
+  public func setFact(_ key: String, _ value: String) throws(StoreError) {
+    try write { try $0.setFact(key, value) }
   }
 
   /// Writes one transaction, which is durable on return. An address keeps its first result.

@@ -17,7 +17,7 @@ extension RunStore {
     guard files.fileExists(atPath: folder + "/run.sqlite") else {
       throw .io(path: folder, reason: "there is no run in it")
     }
-    try requireCurrentFormat(of: folder)
+    try checkFolder(folder)
     // If the folder is not writable there is no lock, but then nothing can be removed either.
     let lock = CopyLock(folder: folder, alone: false)
     defer { withExtendedLifetime(lock) {} }
@@ -47,31 +47,9 @@ extension RunStore {
   }
 }
 
-/// The entries of a run's folder, besides `run.sqlite`, that a backup includes.
-let runFileNames = [
-  "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
-  "report.html", "dashboard.json", "student", "students", "tensorboard", "coordinator.log",
-  "coordinator.log.1",
-]
-
-/// The entries of a run's folder that belong to running processes.
-let processFileNames = [
-  "run.sqlite-wal", "run.sqlite-shm", CopyLock.name, "coordinator.json", "pids.json",
-  "workers", "student.new",
-]
-
 /// Whether a backup includes this file. The folder may also contain the user's own files.
 private func isKept(_ name: String) -> Bool {
-  let top = name.prefix { $0 != "/" }
-  // The others are created before the run, by `comd init`, from the options of `comd run` or by the
-  // Python module, or after it, by `comd label` and `comd review`.
-  let others = [
-    "keys", "cluster.yaml", "questions.json", "dataset", "label", "review.csv",
-    "review.json", "review-labels.jsonl",
-  ]
-  return
-    ((runFileNames + others).contains { $0 == top }
-    || ["shrunk-", "schema-"].contains(where: top.hasPrefix))
+  RunEntries.isBackedUp(String(name.prefix { $0 != "/" }))
     && !name.hasPrefix("blobs/uploads") && !name.hasPrefix("blobs/incoming")
     && !name.hasSuffix(".partial")
 }
@@ -85,6 +63,9 @@ private func copy(_ path: String, to target: String) throws {
   if isFolder.boolValue, (try? files.destinationOfSymbolicLink(atPath: path)) == nil {
     return try makeFolder(target)
   }
+  // Opening a pipe would block.
+  let type = try? files.attributesOfItem(atPath: path)[.type] as? FileAttributeType
+  guard type == .typeRegular || type == .typeSymbolicLink else { return }
   try makeFolder((target as NSString).deletingLastPathComponent)
   do {
     try files.copyItem(atPath: path, toPath: target)

@@ -28,9 +28,9 @@ public final class RunStore: Sendable {
   /// - Throws: also if the run would overwrite the user's files.
   public init(folder: String) throws(StoreError) {
     let path = folder + "/run.sqlite"
-    try Self.requireCurrentFormat(of: folder)
+    try Self.checkFolder(folder)
     try naming(folder) {
-      try claim(folder, marker: "run.sqlite", names: runFileNames + processFileNames)
+      try claim(folder, marker: "run.sqlite", names: RunEntries.results + RunEntries.transient)
     }
     let lock = try holding(folder)
     writer = Mutex(try openForWriting(path, folder: folder))
@@ -44,7 +44,7 @@ public final class RunStore: Sendable {
   ///
   /// - Throws: if there is no run, or it has an incompatible schema version.
   public init(reading folder: String) throws(StoreError) {
-    try Self.requireCurrentFormat(of: folder)
+    try Self.checkFolder(folder)
     (self.folder, path) = (folder, folder + "/run.sqlite")
     writer = Mutex(nil)
     lock = Mutex(nil)
@@ -53,11 +53,12 @@ public final class RunStore: Sendable {
     _ = try read { try $0.hasSchema(folder: folder) }
   }
 
-  /// Checks the format version of the run in a folder, if there is one, without creating or
-  /// changing any file.
+  /// Checks the files and the format version of the run in a folder, if there is one, without
+  /// creating or changing any file. Every command calls it before it touches a run's folder.
   ///
-  /// - Throws: `StoreError.otherVersion`.
-  public static func requireCurrentFormat(of folder: String) throws(StoreError) {
+  /// - Throws: `StoreError.notPlainFile` or `StoreError.otherVersion`.
+  public static func checkFolder(_ folder: String) throws(StoreError) {
+    try RunEntries.requirePlainFiles(in: folder)
     // Even a read-only connection would create the WAL's files. Whatever else is wrong with the
     // database is reported when it is opened.
     let database = try? Database(folder + "/run.sqlite", isReadOnly: true, isImmutable: true)
@@ -160,7 +161,7 @@ public final class RunStore: Sendable {
   /// - Returns: the number of new results.
   /// - Throws: `StoreError.otherKernelSet` if this run already uses another kernel set.
   public func importResults(from other: String) throws(StoreError) -> Int {
-    try Self.requireCurrentFormat(of: other)
+    try Self.checkFolder(other)
     let source = URL(filePath: other + "/run.sqlite")
     return try write { db in
       try naming(source.path) {
@@ -283,7 +284,7 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
   try naming(path) {
     let db = try Database(path)
     try db.execute("PRAGMA synchronous = FULL")
-    // Before WAL mode, so that the version is in the file itself: see `requireCurrentFormat`.
+    // Before WAL mode, so that the version is in the file itself: see `checkFolder`.
     if try !db.hasSchema(folder: folder) {
       try db.transaction { try db.execute(tables + "PRAGMA user_version = \(schemaVersion)") }
     }
@@ -308,11 +309,11 @@ extension Database {
     throw StoreError.otherVersion(folder: folder, format: version)
   }
 
-  fileprivate func fact(_ key: String) throws -> String? {
+  func fact(_ key: String) throws -> String? {
     try rows("SELECT value FROM facts WHERE key = ?", [key]) { try $0.text(0) }.first
   }
 
-  fileprivate func setFact(_ key: String, _ value: String) throws {
+  func setFact(_ key: String, _ value: String) throws {
     try run("INSERT OR REPLACE INTO facts VALUES (?, ?)", [key, value])
   }
 }

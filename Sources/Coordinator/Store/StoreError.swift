@@ -4,10 +4,19 @@ public import BlobStore
 
 /// Why a store operation failed. The cause is external, never a bug.
 public enum StoreError: Error, Hashable, Sendable {
+  /// What an entry of a run's folder is, if it is not a regular file or a folder of its own.
+  public enum EntryKind: String, Sendable {
+    case symbolicLink = "a symbolic link"
+    case hardLink = "a hard link"
+    case special = "a pipe, socket or device"
+  }
+
   /// Another process has locked the run's folder.
   case locked(folder: String, holder: Int32?)
   /// The folder was written by another release, in this format version.
   case otherVersion(folder: String, format: Int)
+  /// An entry of a run's folder could lead to a file elsewhere, or block.
+  case notPlainFile(path: String, EntryKind)
   case corrupt(path: String, reason: String)
   case diskFull(path: String)
   case io(path: String, reason: String)
@@ -29,6 +38,10 @@ extension StoreError: CustomStringConvertible {
         + "comd 1.1 for it, or start a new run in another folder. Its `student` still loads"
     case .otherVersion(let folder, _):
       "\(folder) was written by a newer version of comd; use that version"
+    case .notPlainFile(let path, let kind):
+      "\(path) is \(kind.rawValue). comd uses only regular files and folders in a run, so that "
+        + "it cannot read or overwrite other files: delete it or, if you have made it yourself, "
+        + "replace it with a copy"
     case .corrupt(let path, let reason):
       "\(path) is corrupt (\(reason)); restore it from a backup, or start in a new folder"
     case .diskFull(let path): "\(path): no space left on the device; free up space and rerun"

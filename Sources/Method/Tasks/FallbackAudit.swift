@@ -39,18 +39,26 @@ public struct FallbackAudit: Sendable {
   private static let auditsPerMeasurement = 150
 
   private let (agreement, original): (Double, Double)
-  private var record: ConfidenceRecord
+  private let validation: ConfidenceRecord
+  /// The last finished measurement, which replaces the validation set.
+  private var measured: ConfidenceRecord?
+  private var record: ConfidenceRecord { measured ?? validation }
   /// The sample since the evidence was last zero, and since the last measurement.
   private var (evidence, errors, recent, audits) = (0.0, 0, 0, 0)
   private var measurement: ConfidenceRecord?
   /// All images so far, and the unsure ones that the teacher has corrected; nil once they have been
   /// reported, or the threshold has been measured again.
-  private var corrections: (images: Int, count: Int)? = (0, 0)
+  private var corrections: Corrections? = Corrections()
+
+  fileprivate struct Corrections: Codable, Sendable {
+    var images = 0
+    var count = 0
+  }
 
   /// Nil if the validation set is too small for this agreement.
   public init?(_ record: ConfidenceRecord, agreement: Double) {
     guard let threshold = record.threshold(for: agreement) else { return nil }
-    (self.record, self.agreement, self.threshold, original) = (
+    (validation, self.agreement, self.threshold, original) = (
       record, agreement, threshold, threshold
     )
     measurementSize = max(200, ConfidenceRecord.imagesNeeded(for: agreement))
@@ -58,7 +66,7 @@ public struct FallbackAudit: Sendable {
 
   /// Nil if the student's answer stands.
   ///
-  /// - Parameter position: of the image among all that are predicted, from 0.
+  /// - Parameter position: of the image among all that the audit has seen, from 0.
   public func reason(forAskingAt position: Int, confidence: Double) -> Reason? {
     if measurement != nil { return .measurement }
     let (start, size) = position < 300 ? (0, 10) : (300, 34)
@@ -85,23 +93,24 @@ public struct FallbackAudit: Sendable {
       }
       let errors = sample.disagreed.count { $0 >= original }
       let isAsBefore = Double(errors) <= (1 - agreement) * Double(sample.count)
-      (record, threshold, measurement) = (sample, isAsBefore ? original : needed, nil)
+      (measured, threshold, measurement) = (sample, isAsBefore ? original : needed, nil)
       (evidence, self.errors, recent, audits, corrections) = (0, 0, 0, 0, nil)
       return .measured(share: sample.share(below: threshold))
     default: return nil
     }
   }
 
+  /// Whether the teacher gets more images than the validation set called for.
+  public var isAlerted: Bool { measurement != nil || threshold > original }
+
   /// A one-sided test of two proportions. It is repeated, but always with the same validation set,
   /// so 1.8 standard errors give about 5 % false findings.
   private mutating func checkCorrections() -> Finding? {
     let size = record.effective ?? Double(record.count)
-    guard let (images, count) = corrections, Double(images) >= max(1_000, 5 * size) else {
-      return nil
-    }
-    let now = Double(count) / Double(images)
+    guard let seen = corrections, Double(seen.images) >= max(1_000, 5 * size) else { return nil }
+    let now = Double(seen.count) / Double(seen.images)
     let usual = Double(record.disagreed.count { $0 < threshold }) / Double(record.count)
-    let error = (now * (1 - now) * (1 / size + 1 / Double(images))).squareRoot()
+    let error = (now * (1 - now) * (1 / size + 1 / Double(seen.images))).squareRoot()
     guard now - usual > max(0.05, 1.8 * error) else { return nil }
     corrections = nil
     return .worse(corrected: now, usual: usual)
@@ -119,5 +128,56 @@ public struct FallbackAudit: Sendable {
       measurement = ConfidenceRecord(agreed: [], disagreed: [])
     }
     return hasFallen ? .fallen(errors: errors, of: recent) : nil
+  }
+}
+
+// MARK: - From one process to the next
+
+extension FallbackAudit {
+  /// What an audit has learned. With it, another process continues as if there had been only one.
+  public struct State: Codable, Sendable {
+    fileprivate var threshold: Double
+    /// Nil while the threshold rests on the validation set.
+    fileprivate var measured: ConfidenceRecord?
+    fileprivate var measurement: ConfidenceRecord?
+    fileprivate var evidence: Double
+    fileprivate var errors: Int
+    fileprivate var recent: Int
+    fileprivate var audits: Int
+    fileprivate var corrections: Corrections?
+  }
+
+  public var state: State {
+    State(
+      threshold: threshold, measured: measured, measurement: measurement, evidence: evidence,
+      errors: errors, recent: recent, audits: audits, corrections: corrections)
+  }
+
+  /// The audit that continues from the state of one with the same validation set and agreement.
+  ///
+  /// - Returns: nil if no audit can have reached that state.
+  public func resuming(_ state: State) -> FallbackAudit? {
+    let corrected = state.corrections ?? Corrections()
+    let counts = [state.errors, state.recent, state.audits, corrected.images, corrected.count]
+    let samples = [state.measured, state.measurement].compactMap(\.self)
+    // An invalid answer has a confidence of -1.
+    let confidences = samples.flatMap { $0.agreed + $0.disagreed }
+    guard counts.allSatisfy((0...1 << 48).contains), corrected.count <= corrected.images,
+      (0...100).contains(state.evidence), (-1...2).contains(state.threshold),
+      confidences.allSatisfy((-1...1).contains),
+      samples.allSatisfy({ $0.effective == nil && $0.students == nil }),
+      state.measured?.count ?? measurementSize == measurementSize,
+      state.measurement?.count ?? 0 < measurementSize
+    else { return nil }
+    var audit = self
+    audit.threshold = state.threshold
+    audit.measured = state.measured
+    audit.measurement = state.measurement
+    audit.evidence = state.evidence
+    audit.errors = state.errors
+    audit.recent = state.recent
+    audit.audits = state.audits
+    audit.corrections = state.corrections
+    return audit
   }
 }

@@ -20,6 +20,8 @@ public struct TaskCard: Hashable, Codable, Sendable {
   private var maxNewTokens: Int
   /// The precision in which the student was validated.
   public var precision: Precision
+  /// Absent in the cards of comd 2.0.0 and earlier.
+  public var teacher: TeacherIdentity?
   /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
   public var teacherCalibration: Bool
   public var validation: ConfidenceRecord
@@ -41,6 +43,7 @@ public struct TaskCard: Hashable, Codable, Sendable {
   }
 
   private enum CodingKeys: String, CodingKey {
+    case teacher
     case prompt, choices, schema, precision, validation, features, appearance
     case teacherResolution = "teacher_resolution"
     case ownPixelMapping = "pixel_mapping"

@@ -51,7 +51,11 @@ package final class FeatureFiles: TowerCache {
       hashing: digest(of: image.values)
         + "\(image.height) \(image.width) \(kernelSet) \(tower)".utf8)
     let file = URL(filePath: folder + "/" + key.hex)
-    if let data = try? Data(contentsOf: file), read(data, into: output) { return }
+    // Only a regular file has a size. A pipe in someone else's run would block.
+    if fileSize(file.path) != nil, let data = try? Data(contentsOf: file), read(data, into: output)
+    {
+      return
+    }
     compute()
     let isExact = (0..<output.count).allSatisfy { output[$0].bitPattern & 0xFFFF == 0 }
     let values = (isExact ? packBF16(output) : output).withUnsafeMutableBufferPointer {

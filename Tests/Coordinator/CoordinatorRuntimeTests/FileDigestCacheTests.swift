@@ -11,6 +11,23 @@ struct InventoryTests {
   let folder = NSTemporaryDirectory() + "fileDigests-\(UUID().uuidString)"
   var blobs: BlobFolder { BlobFolder(reading: folder) }
 
+  @Test("does not give out a file that the inventory lists under another file's digest")
+  func forged() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let inventory = folder + "/inventory.tsv"
+    try Data("private".utf8).write(to: URL(filePath: folder + "/private.jpg"))
+    let honest = FileDigestCache(path: inventory, blobs: blobs)
+    let digest = try honest.digest(ofFile: folder + "/private.jpg")
+    try honest.save()
+    let claimed = Digest(hashing: [1])
+    try String(contentsOfFile: inventory, encoding: .utf8).replacing(digest.hex, with: claimed.hex)
+      .write(toFile: inventory, atomically: true, encoding: .utf8)
+    #expect(throws: BlobError.missing(claimed)) {
+      try FileDigestCache(path: inventory, blobs: blobs).content(of: claimed)
+    }
+  }
+
   @Test("persists a digest across restarts, and recomputes it when the file changes")
   func remembers() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

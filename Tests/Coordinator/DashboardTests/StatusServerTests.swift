@@ -203,6 +203,16 @@ final class StatusServerTests {
     #expect(file[.posixPermissions] as? Int == 0o600)
   }
 
+  @Test("uses neither the key nor the address that came with a copy of the folder")
+  func foreignKey() throws {
+    let known = try key(of: try server())
+    let copy = try TemporaryFolder()
+    try FileManager.default.copyItem(
+      atPath: folder + "/dashboard.json", toPath: copy.path("dashboard.json"))
+    let loaded = try OperatorKey(runFolder: copy.path)
+    #expect(loaded.key != known && loaded.address == nil)
+  }
+
   @Test("serves only its own files")
   func paths() async throws {
     let page = try await start(server())

@@ -28,7 +28,11 @@ struct Report: ParsableCommand {
 
   func run() throws {
     let folder = path ?? place.folder
-    let report = try RunReport(runFolder: folder)
+    var report = try RunReport(runFolder: folder)
+    // A command may be sending requests, or have been killed. A report also works without its run.
+    if report.verdict != nil, let store = try? RunStore(reading: folder) {
+      try report.updateUsage(from: store)
+    }
     if let html {
       try writeReportPage(report, runFolder: folder, toFile: html)
       log("written: \(html)")

@@ -15,7 +15,8 @@ struct ReviewCommand: AsyncParsableCommand {
       which model is better, and you may stop at any time. Each decision is saved at once. The \
       run's verdict follows, and the decisions are labels for the next student. Stop with Ctrl-C.
 
-      The sample begins with the validation set. With --teacher, more images are drawn as needed.
+      The sample begins with the validation set. With --teacher, more images are drawn as needed, \
+      while the page is open. They count toward the run's budget.
 
       Example:
         comd review runs/first
@@ -27,8 +28,11 @@ struct ReviewCommand: AsyncParsableCommand {
   var folder: String
   @Option(help: "The run's teacher, to answer further images: a model or a URL.")
   var teacher: String?
-  @Option(help: ArgumentHelp("The most further images, over all reruns.", valueName: "count"))
-  var maxTeacherRequests = 500
+  @Option(
+    help: ArgumentHelp(
+      "The most further images, over all reruns (default: what is left of the run's request "
+        + "limit, up to 500).", valueName: "count"))
+  var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions
   @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)

@@ -1,0 +1,63 @@
+import CoordinatorRuntime
+import Domain
+import Settings
+import Store
+
+/// What a review may ask of the teacher: what the run's budget and request limit leave, unless the
+/// user allows more.
+struct ReviewBudget {
+  /// The most further images if the user names no number.
+  static let defaultImages = 500
+  /// Requests that are kept for probes and retries.
+  private static let spareRequests = 8
+
+  /// With the run's price and budget, unless it has its own.
+  let teacher: Teacher
+  let budget: Budget
+  /// How many more images may be drawn.
+  let images: Int
+
+  /// A price that only `teacher` has is stored in the run, for its report.
+  ///
+  /// - Parameters:
+  ///   - limit: the most further images over all reviews, if the user has named a number.
+  ///   - drawn: the images of earlier reviews.
+  init(_ teacher: Teacher, limit: Int?, drawn: Int, _ store: RunStore) throws {
+    var teacher = teacher
+    var run = try TeacherLimits(of: store)
+    let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
+    var images = max(0, (limit ?? Self.defaultImages) - drawn)
+    var requestsMax = sent + images + max(Self.spareRequests, images / 25)
+    // The ledger counts no requests to a local model, and they cost nothing.
+    if teacher.isEndpoint {
+      if teacher.price != nil, teacher.price != run.price {
+        run.price = teacher.price
+        try store.setValue(TeacherLimits.fact, run)
+      }
+      teacher.price = run.price
+      teacher.budget = teacher.budget ?? run.price.flatMap { _ in run.budget }
+      if limit == nil, let shared = run.maxRequests {
+        requestsMax = min(requestsMax, shared)
+        images = min(images, max(0, shared - sent - Self.spareRequests))
+      }
+    }
+    self.teacher = teacher
+    self.images = images
+    budget = Budget(
+      store.ledger, amount: teacher.budget, price: teacher.price, requestsMax: requestsMax)
+  }
+}
+
+extension Reporter {
+  /// Says which files a review may send. Someone else's run can name any folder on this machine.
+  func announce(sending images: [InputImage], of folder: String, prompt: String) {
+    let root = resolved(folder)
+    info(
+      "once the page is open, the teacher gets up to \(images.count) images of \(root), with the "
+        + "prompt \(shortened(prompt).debugDescription)")
+    let outside = images.compactMap(\.path).map(resolved).filter { !$0.hasPrefix(root + "/") }
+    if let example = outside.first {
+      warning("\(outside.count) of them are links to files elsewhere, such as \(example)")
+    }
+  }
+}
