@@ -51,8 +51,11 @@ private func listing(_ names: [String]) -> String {
 /// begins with it and punctuation, and names no other.
 private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
   if isRefusal(reply) { return nil }
-  let lines = reply.prefix(10_000).split(whereSeparator: \.isNewline).map {
-    $0.replacing(/[*`#]+/, with: "").replacing(/(?i)^\s*((the|final) )?answer( is:?|:)/, with: "")
+  // In `C#` or `A*`, such a character is not Markdown.
+  let markup = "*`#".filter { mark in !names.contains { $0.contains(mark) } }
+  let lines = reply.prefix(10_000).split(whereSeparator: \.isNewline).map { line in
+    String(line).filter { !markup.contains($0) }
+      .replacing(/(?i)^\s*((the|final) )?answer( is:?|:)/, with: "")
   }
   let alone = Set(lines.compactMap { matchingChoice(String($0), among: names) })
   guard alone.isEmpty, let first = lines.first?.prefix(300) else {
@@ -66,8 +69,14 @@ private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
     func spaced(_ text: some StringProtocol) -> String {
       " " + text.lowercased().split { !$0.isLetter && !$0.isNumber }.joined(separator: " ") + " "
     }
-    let rest = spaced(lines.joined(separator: " ")).replacing(spaced(names[choice]), with: " ")
-    return names.contains { $0 != names[choice] && rest.contains(spaced($0)) } ? nil : choice
+    let own = spaced(names[choice])
+    let others = names.filter { $0 != names[choice] }.map { spaced($0) }
+    // Names such as `C` and `C++` have the same words, so a second mention may be the other one.
+    let rest =
+      others.contains(own)
+      ? spaced(lines.joined(separator: " ").dropFirst(first[..<mark.lowerBound].count))
+      : spaced(lines.joined(separator: " ")).replacing(own, with: " ")
+    return others.contains { rest.contains($0) } ? nil : choice
   }
   return nil
 }

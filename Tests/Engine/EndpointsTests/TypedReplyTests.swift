@@ -90,6 +90,17 @@ struct TypedReplyTests {
     ] as [(String, String?)])
   func explained(reply: String, choice: String?) { #expect(classes.canonical(reply) == choice) }
 
+  @Test(
+    "takes no choice for another that differs only in punctuation",
+    arguments: [
+      ("C#\nIt has properties.", "C#"), ("Answer: A*", "A*"), ("C++. It has templates.", "C++"),
+      ("C, or perhaps C++", nil), ("a*", nil),
+    ] as [(String, String?)])
+  func punctuated(reply: String, choice: String?) {
+    let form = ReplyForm.classification(["C", "C#", "C++", "A", "A*"], lead: "")
+    #expect(form.canonical(reply) == choice)
+  }
+
   @Test("is not sent again in simpler forms if the server refuses only its image")
   func refused() async throws {
     let server = try ScriptedServer { number, _ in
