@@ -30,6 +30,13 @@ public struct ProbeTargets: Sendable {
       classes.reduce(into: Array(repeating: 0, count: size)) { $0[$1[head]] += 1 }
     }
   }
+
+  func restricted(to images: [Int]) -> ProbeTargets {
+    let probabilities = encodings[encodings.count - 1]
+    return ProbeTargets(
+      sizes: sizes, classes: images.map { classes[$0] },
+      probabilities: images.map { probabilities[$0] })
+  }
 }
 
 /// Linear heads on frozen features: ridge regression on the classes' indicators, whose scores are
@@ -133,7 +140,9 @@ public struct LinearProbe: Sendable {
       let factor = system.inverseFactor(adding: lambda, on: compute)
       for (index, head) in heads.enumerated() where head.lambda == lambda {
         let (range, counts) = (targets.ranges[index], targets.counts[index])
-        let y = Matrix(targets.encodings[head.encoding], columns: range)
+        // These images may have no probabilities, although those that chose the settings had.
+        let encoding = min(head.encoding, targets.encodings.count - 1)
+        let y = Matrix(targets.encodings[encoding], columns: range)
         let frequencies = y.center(on: compute)
         func correlate(_ y: Matrix) -> Matrix {
           x.times(y, transposing: (true, false), on: compute)
