@@ -341,7 +341,9 @@ let package = Package(
       swiftSettings: strict + unoptimized),
     tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
-    tests("Method", "Tasks", ["TestSupport", "Domain", "Formats", "ModelTypes", "Schemas"]),
+    tests(
+      "Method", "Tasks",
+      ["TestSupport", "Domain", "Formats", "Kernels", "ModelTypes", "Probing", "Schemas"]),
     tests("Method", "Probing", ["Kernels", "ModelTypes"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
@@ -421,7 +423,10 @@ let package = Package(
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "ComdTests",
-      dependencies: ["Comd", "Formats", "Locks", "Settings", "Shapes", "Tasks", "TestSupport"],
+      dependencies: [
+        "Comd", "Domain", "Formats", "Locks", "RecipeFiles", "Settings", "Shapes", "Tasks",
+        "TestSupport",
+      ],
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "CommandLineTests",

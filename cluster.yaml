@@ -54,6 +54,7 @@ data:
 #   labels: labels.csv                  # human labels for some of the images
 #   max_teacher_requests: 1000
 #   agreement: 0.95                     # set by `comd label`: docs/labeling.md
+#   target: 0.9                         # the agreement at which the student is good enough
 #   group_by: auto                      # what stays on one side of the split; folder, none
 #   calibration: true                   # correct the teacher's bias toward some choices
 #   resolution: auto                    # of the student: original, pixels, or as in 512:padded

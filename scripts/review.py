@@ -127,11 +127,13 @@ def test(chosen, folder):
         second = shown(page)
         page.reload()
         check("a reload keeps the image and the order of its answers", shown(page) == second)
-        press(page, "b", 2)
+        check("choices cannot both be right", not page.get_by_text("Both are right").count())
+        press(page, "t", 2)
+        check("an image that nobody can tell gets no label", labels() == [other], labels())
         page.keyboard.press("r")
-        check(
-            "the result counts the decisions", "decided 2 " in page.locator("#result").inner_text()
-        )
+        result = page.locator("#result").inner_text()
+        check("the result counts the decisions", "decided 2 " in result, result)
+        check("it says where the person could not tell", "could not tell on 1 " in result, result)
         with page.expect_response("**/suspects/state"):
             page.keyboard.press("w")
         stranger = page.context.browser.new_page()

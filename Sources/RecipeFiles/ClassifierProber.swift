@@ -24,6 +24,8 @@ struct ProbingOutcome: Codable {
   var peakBytes: Int?
   /// The measured cost of each feature extractor, by its digest in hex.
   var costs: [String: WorkCost]
+  /// Nil unless cross-validation has found one.
+  var gap: AgreementGap?
 
   static func fact(iteration: Int) -> String { "probing_\(iteration)" }
   /// `costs` of the run that this one follows, which has computed the features that it reuses.
@@ -287,12 +289,28 @@ struct ClassifierProber: Prober {
         return (Digest(of: prompt.request(about: image, to: model)), result)
       })
     try keepOutcome(
-      of: trial, among: trials, model: model,
+      of: trial, among: trials, model: model, gap: findGap(probe, features),
       StoredFeatures(
         extractor: extractor.jobs.model, count: extractor.jobs.count,
         offset: probe.columns.lowerBound))
     preparation.log.notice("the student is \(name(trial.encoder, config))")
     return .fitted(model, examples.map { sample(of: $0.image, $0.classes) })
+  }
+
+  /// Whether the heads do clearly worse on folders, or else on series of files, that they have not
+  /// seen. With another grouping than `auto`, the user has already said how images are related.
+  ///
+  /// - Parameter features: those of `examples` come first.
+  private func findGap(_ probe: LinearProbe, _ features: [[Float]]) throws -> AgreementGap? {
+    guard io.task.grouping == .auto else { return nil }
+    let training = try store.split(of: io.plan(in: store), upTo: iteration).training
+    let nameOf = Dictionary(training.map { ($0.digest, $0.name) }) { first, _ in first }
+    let names = examples.prefix(BlockedValidation.imagesMax).map { nameOf[$0.image] ?? "" }
+    let validation = BlockedValidation(
+      probe, Array(features.prefix(names.count)), targets(of: names.count), on: compute)
+    let folders = names.map { folder(ofImage: $0) }
+    return AgreementGap(.folder, agreements: validation.acrossFolders(folders))
+      ?? AgreementGap(.series, agreements: validation.acrossSeries(names))
   }
 
   private func sample(of image: Digest, _ classes: [Int]) -> TrainingSample {
@@ -307,7 +325,7 @@ struct ClassifierProber: Prober {
 
   private func keepOutcome(
     of chosen: EncoderSearch.Trial, among trials: [EncoderSearch.Trial], model: Digest,
-    _ features: StoredFeatures
+    gap: AgreementGap?, _ features: StoredFeatures
   ) throws {
     var costs = try earlierCosts
     for (index, extractor) in extractors {
@@ -331,6 +349,6 @@ struct ClassifierProber: Prober {
       ProbingOutcome.fact(iteration: iteration),
       ProbingOutcome(
         report: ClassifierReport(trials: all, chosen: own), model: model, features: features,
-        peakBytes: costs[features.extractor.hex]?.peakBytes, costs: costs))
+        peakBytes: costs[features.extractor.hex]?.peakBytes, costs: costs, gap: gap))
   }
 }

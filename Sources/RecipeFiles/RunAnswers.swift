@@ -4,7 +4,7 @@ package import Domain
 import Foundation
 import Settings
 package import Store
-import Tasks
+package import Tasks
 
 /// The answers of a finished task's run, by image, for `comd label` and `comd review`.
 package struct RunAnswers: Codable, Sendable {
@@ -35,6 +35,8 @@ package struct RunAnswers: Codable, Sendable {
   /// The other images that are not trained on.
   package var evaluated: [Image]
   package var training: [Image]
+  /// The run's `--group-by`; absent in runs of comd 2.0.0.
+  package var grouping: Grouping?
 
   package var all: [Image] { validation + evaluated + training }
 
@@ -74,6 +76,7 @@ extension TaskResults {
     var answers = RunAnswers(
       folder: settings.data.images, seed: settings.method.seed, validation: [], evaluated: [],
       training: training)
+    answers.grouping = task.grouping
     var groups = Set<Int>()
     for (item, row) in try evaluatedImages().enumerated() {
       let isIndependent =

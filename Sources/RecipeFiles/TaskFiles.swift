@@ -95,7 +95,7 @@ extension TaskResults {
       | | | 95 % interval | Images |
       |---|---:|---:|---:|
       \(rows.compactMap(\.self).joined(separator: "\n"))
-
+      \(verdict.modelCardTags)
       ## Use
 
           comd predict THIS_FOLDER photos --out answers.jsonl
@@ -239,12 +239,42 @@ private func isNumberOrSigns(_ text: String) -> Bool {
 }
 
 extension Verdict {
+  private static let modelCardLineStart = "Verdict: **"
+
   package var modelCardLine: String {
     let more = moreImages.map {
       "About \($0) more \(restsOnLabels ? "labels" : "validation images") would decide."
     }
-    let sentences = review?.isDeciding == true ? doubts : reservations + [more].compactMap(\.self)
-    return "Verdict: **\(outcome.rawValue)**."
-      + ((review?.sentences ?? []) + sentences).map { " " + Markdown.text($0) }.joined()
+    let bar = target.map { String(format: "The target is %g %% agreement.", 100 * $0) }
+    let sentences = restsOnReview ? doubts : reservations + [more].compactMap(\.self)
+    let all = [bar].compactMap(\.self) + reviewSentences + sentences + cautions
+    return Self.modelCardLineStart + "\(outcome.rawValue)**."
+      + all.map { " " + Markdown.text($0) }.joined()
+  }
+
+  /// A table with a blank line before it; empty without tags.
+  fileprivate var modelCardTags: String {
+    guard let tags else { return "" }
+    func cell(_ share: Proportion) -> String {
+      if share.total == 0 { return "–" }
+      return String(format: "%.1f %%", 100 * share.value) + " (\(share.count) of \(share.total))"
+    }
+    let rows = tags.map { tag in
+      "| \(Markdown.text(tag.name)) | \(cell(tag.precision)) | \(cell(tag.recall)) |\n"
+    }
+    return "\n| Tag | Precision | Recall |\n|---|---:|---:|\n" + rows.joined()
+  }
+
+  /// Puts this verdict into a student's existing model card, and keeps what the user has added.
+  func updateModelCard(at path: String) throws {
+    let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType
+    guard type == .typeRegular, let text = try? String(contentsOfFile: path, encoding: .utf8)
+    else { return }
+    var lines = text.components(separatedBy: "\n")
+    guard let place = lines.lastIndex(where: { $0.hasPrefix(Self.modelCardLineStart) }),
+      lines[place] != modelCardLine
+    else { return }
+    lines[place] = modelCardLine
+    try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: path), options: .atomic)
   }
 }

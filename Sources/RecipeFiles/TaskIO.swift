@@ -92,6 +92,8 @@ struct TaskIO: RecipeIO {
     for weights: Digest in try store.value(ProbingOutcome.weightsFact) ?? [] {
       try store.blobs.remove(weights)
     }
+    // The target may have changed, and the files of an existing student are not overwritten.
+    if isRerun { try verdict.updateModelCard(at: store.folder + "/student/README.md") }
     // Someone who reruns a finished task after adding images expects a new student.
     let listing =
       isRerun && task.agreement == nil

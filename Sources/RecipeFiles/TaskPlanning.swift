@@ -12,66 +12,6 @@ import Settings
 import Store
 import Tasks
 
-/// What a task's run decides when it starts.
-struct TaskPlan: Codable, Sendable {
-  var split: TaskSplit
-  /// The generated images that measure a model's prior; empty if choices are not corrected.
-  var priorImages: [Digest]
-  /// From an earlier run, for the case that this one has only stored answers.
-  var teacherSpeed: Verdict.Speed?
-  /// The longer side, in pixels, that nine in ten of the sampled images do not exceed.
-  var imageSide: Int?
-  var appearance: Appearance?
-  /// Why the validation set may not be new to the student, as sentences of the verdict.
-  var leaks: [String]?
-  /// How many students of earlier runs were measured on the validation set.
-  var earlierStudents: Int?
-
-  /// The facts with the plan of this run, and of the run that it follows.
-  static let fact = "task"
-  static let previousFact = "previous_task"
-
-  private enum CodingKeys: String, CodingKey {
-    case split, appearance, leaks
-    case earlierStudents = "earlier_students"
-    case priorImages = "prior_images"
-    case teacherSpeed = "teacher_speed"
-    case imageSide = "image_side"
-  }
-}
-
-extension RunStore {
-  /// Nil until the run is planned.
-  func taskPlan() throws -> TaskPlan? { try largeValue(TaskPlan.fact) }
-
-  /// The number of iterations whose student has been evaluated.
-  func measuredStudents() throws -> Int {
-    try Set(evaluations().map(\.iteration)).subtracting([0]).count
-  }
-
-  /// The requests of previews with another teacher or prompt, whose answers the run cannot reuse.
-  ///
-  /// - Parameter request: of the present teacher and prompt, about any fixed image.
-  fileprivate func requestsWasted(before request: Digest) throws -> Int {
-    let before: [String: Int]? = try value("wasted_requests")
-    let spent = try ledger.totals()[.teacher]?.usage.requests ?? 0
-    let wasted = before.map { $0[request.hex] ?? spent } ?? 0
-    try setValue("wasted_requests", [request.hex: wasted])
-    return wasted
-  }
-
-  /// The plan's split, with the candidates that have been selected up to this iteration.
-  func split(of plan: TaskPlan, upTo last: Int = .max) throws -> TaskSplit {
-    var selected: Set<Digest> = []
-    for iteration in stride(from: 2, through: last, by: 1) {
-      let images = try instructions(iteration: iteration).flatMap(\.images)
-      if images.isEmpty { break }
-      selected.formUnion(images)
-    }
-    return plan.split.including(selected)
-  }
-}
-
 extension Preparation {
   /// With fewer training images than this, a run is refused; with fewer than the second, it warns.
   private static let trainingImages = (min: 12, few: 100)
@@ -113,7 +53,7 @@ extension Preparation {
   }
 
   /// Labeled images may also be beside their labels.
-  private func imageFolder(of task: TaskSettings) -> ImageFolder {
+  func imageFolder(of task: TaskSettings) -> ImageFolder {
     ImageFolder(
       settings.data.images, roots: settings.reading.imageRoots + task.labels.map(labelFolder))
   }
@@ -137,10 +77,12 @@ extension Preparation {
     // Answers from a preview are paid for by this run, so they must not make its sample larger.
     let known = Set(
       previous.map { io.recipe($0).validationImages + $0.split.training.map(\.digest) } ?? [])
-    func isAnswered(_ image: Digest) throws -> Bool {
-      guard known.contains(image) else { return false }
+    func isInLedger(_ image: Digest) throws -> Bool {
       let address = Digest(of: .generation(prompt.request(about: image, to: teacher)))
       return try !store.ledger.results(for: [address]).isEmpty
+    }
+    func isAnswered(_ image: Digest) throws -> Bool {
+      try known.contains(image) && isInLedger(image)
     }
     let forPrior = try priorImages.count { try !isAnswered($0) }
     var (problems, sides) = ([DataProblem.Kind](), [Int]())
@@ -153,8 +95,8 @@ extension Preparation {
         "image \(name) has the name of another, but for the encoding of accents: rename it"
       skipped.add(file: settings.data.images, topic: "ambiguous name", reason: reason)
     }
-    var requests = max(
-      0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted)
+    let limit = max(0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted)
+    var requests = limit
     let isRefitted = io.selectsInProbing && task.agreement != nil
     if task.agreement != nil {
       let inherited = try previous?.split.validation.count { try !isAnswered($0.digest) }
@@ -178,14 +120,18 @@ extension Preparation {
     )
     .read(reportingIn: folder, log)
     (sampler.previous, sampler.grouping) = (previous?.split, task.grouping)
-    let trained = try imagesOfStudent()
-    sampler.trainedBefore = trained ?? []
+    // If the folder has changed since a preview, its images are no longer first in the order.
+    let planned = try store.taskPlan().map { $0.split.evaluation + $0.split.training } ?? []
+    sampler.previewed = try Set(planned.filter { try isInLedger($0.digest) }.map(\.name))
+    let origins = try splitsOfStudent()
+    sampler.trainedBefore = Set((origins ?? []).flatMap(\.training).map(\.digest))
     (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
     if isRefitted { sampler.candidateCount = LabelingPlan.candidates }
     sampler.distilledCount = settings.encoderDistillation?.maxImages ?? 0
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
+    try reportLostImages(sampler.lost, replacedIn: split, limit: limit, isAnswered: isAnswered)
     split.requests += forPrior
     if forPrior > 0 { log.notice("\(forPrior) requests measure the teacher's bias among choices") }
     if !needsAllNames {
@@ -213,7 +159,12 @@ extension Preparation {
           + "others. If they are frames of a few sources, use --group-by folder; if they are "
           + "independent, as forms are, --group-by none.")
     }
-    if trained == nil {
+    if origins?.contains(where: { reusesSurvivors(of: $0, in: split, of: task) }) == true {
+      leaks.append(
+        "The result may be optimistic: the student comes from a run of which validation images "
+          + "were deleted, and is measured on the remaining ones. Start from the original student.")
+    }
+    if origins == nil {
       leaks.append(
         "The result may be optimistic: the student comes from a run that is not beside it, and may "
           + "have been trained on validation images.")
@@ -228,21 +179,8 @@ extension Preparation {
       split: split, priorImages: priorImages, teacherSpeed: teacherSpeed,
       imageSide: sides.sorted().dropLast(sides.count / 10).last,
       appearance: sampler.appearance, leaks: leaks,
-      earlierStudents: isKept ? previous?.earlierStudents : nil)
-  }
-
-  /// The training images of the run that the student comes from, if it is a task's student already;
-  /// nil if they are unknown.
-  private func imagesOfStudent() throws -> Set<Digest>? {
-    let paths = settings.classifier?.encoders.map(\.model) ?? [settings.models.student.path]
-    var images: Set<Digest> = []
-    for path in paths where FileManager.default.fileExists(atPath: path + "/" + TaskCard.fileName) {
-      guard let run = try? RunStore(reading: path + "/.."), let plan = try run.taskPlan() else {
-        return nil
-      }
-      images.formUnion(try run.split(of: plan).training.map(\.digest))
-    }
-    return images
+      earlierStudents: isKept ? previous?.earlierStudents : nil,
+      neighbored: task.grouping == .auto ? sampler.neighbored(in: split) : nil)
   }
 
   private typealias SampledImage = (content: TaskSampler.Content, side: Int)
@@ -347,7 +285,9 @@ extension Preparation {
     } else if (1..<20).contains(steps) {
       log.warning("\(steps) steps are probably too few: raise finetune.num_train_epochs")
     }
-    if validation < ConfidenceRecord.imagesNeeded(for: Verdict.fallbackAgreement) {
+    if validation
+      < ConfidenceRecord.imagesNeeded(for: Verdict.fallbackAgreement(forTarget: task.target))
+    {
       let remedy = previous == nil ? more : "they are the earlier run's; raise --validation-size"
       log.warning("\(validation) validation images give only a rough verdict: \(remedy)")
     }

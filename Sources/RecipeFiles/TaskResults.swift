@@ -75,9 +75,11 @@ extension TaskResults {
       try teacherAnswers(upTo: saved).map(\.answer)
       + split.training.compactMap(\.label?.text)
     let answers = try evaluatedImages()
+    let nearNeighbors = AgreementGap(definition, answers, neighbored: Set(plan.neighbored ?? []))
+    let gaps = [probed?.gap, nearNeighbors].compactMap(\.self)
     var verdict = Verdict(
       definition, answers, training: training, hasBaseline: !isFrozen, students: students,
-      leaks: plan.leaks ?? [])
+      leaks: plan.leaks ?? [], gaps: gaps, target: task.target)
     verdict.classifier = classifierReport(examples: training.count)
     verdict.unusedImages = split.unused
     verdict.setReview(try store.value(RunStore.reviewFact))

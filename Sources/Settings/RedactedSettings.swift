@@ -110,6 +110,7 @@ extension ClusterSettings {
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
       ("max_teacher_requests", task.maxTeacherRequests), ("agreement", task.agreement),
+      ("target", task.target),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
       ("pixel_range", task.imageOptions.pixelRange), ("alpha", task.imageOptions.alpha?.rawValue),

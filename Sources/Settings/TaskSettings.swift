@@ -64,6 +64,9 @@ public struct TaskSettings: Hashable, Sendable {
   /// For `comd label`: the agreement at which the whole folder is to be labeled. The run then asks
   /// for as many answers as save requests later. Both this and the limit may change.
   public var agreement: Double?
+  /// The agreement at which the verdict is `good-enough`. It affects nothing but the verdict, so it
+  /// may change after the run.
+  public var target = Verdict.defaultTarget
   public var grouping = Grouping.auto
   /// Whether the teacher's choices may be corrected for its bias.
   public var calibrates = true
@@ -162,6 +165,7 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
     "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
     into: &task.maxTeacherRequests)
   task.agreement = section.value("agreement", .number(TaskSettings.agreementRange))
+  section.take("target", .number(Verdict.targetRange), into: &task.target)
   section.take(
     "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
     into: &task.grouping)

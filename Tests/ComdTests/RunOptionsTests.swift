@@ -59,7 +59,7 @@ struct RunOptionsTests {
       """
       data: { images: /photos, captions: /c.json }
       task: { prompt: "a: \\"b\\"\\n# ü", choices: ["no", "1"], labels: [/l.csv], group_by: folder,
-        calibration: false, max_teacher_requests: 50, resolution: 8 }
+        calibration: false, max_teacher_requests: 50, resolution: 8, target: 0.97 }
       method: { iterations: 3, selection: margin }
       max_new_tokens: { answer: 9 }
       finetune: { trainable: all, num_train_epochs: 2, learning_rate: 1e-3 }
@@ -72,6 +72,7 @@ struct RunOptionsTests {
         price: TokenPrice(input: 1, output: 2))
       ($0.prompt, $0.choices, $0.labels) = ("a: \"b\"\n# ü", ["no", "1"], ["/l.csv"])
       ($0.grouping, $0.calibrates, $0.maxTeacherRequests) = (.folder, false, 50)
+      $0.target = 0.97
       ($0.iterations, $0.selection, $0.maxNewTokens) = (3, .margin, 9)
       ($0.captions, $0.resolution, $0.learningRate) = ("/c.json", .pixels(8), 1e-3)
     }

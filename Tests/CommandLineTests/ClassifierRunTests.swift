@@ -1,5 +1,6 @@
-import Foundation
 import Domain
+import Formats
+import Foundation
 import Settings
 import Store
 import Tasks
@@ -137,6 +138,57 @@ struct ClassifierRunTests {
     try await trial.comd(more: words + ["--student", other.student])
     let report = try trial.report("first-next")
     #expect(report.verdict?.classifier?.chosen == other && report.jobs?.accepted == 0)
+  }
+
+  @Test(
+    "warns of memorized folders, takes another target without work, and survives deleted images")
+  func cameras() async throws {
+    let trial = try await TaskTrial(images: 1)
+    // Each camera has its own tint and sees one class, which the teacher reads in the first pixel.
+    var random = SeededRandom(seed: 1)
+    for camera in 0..<12 {
+      let tint = (0..<3).map { _ in random.below(200) }
+      for number in 0..<20 {
+        let texture = (0..<256).map { _ in random.below(56) }
+        var pixels = texture.flatMap { shade in tint.map { UInt8($0 + shade) } }
+        pixels[0] = UInt8(camera % 2)
+        try trial.folder.write(
+          "cameras/\(camera)/\(number).png", Image(width: 16, height: 16, pixels: pixels).png())
+      }
+    }
+    let server = try ScriptedServer { _, body in
+      let text = body.components(separatedBy: "base64,").last?.prefix { $0 != "\"" } ?? ""
+      let file = [UInt8](Data(base64Encoded: text.replacing("\\", with: "").description) ?? Data())
+      let image = try? Image.decode(file, name: "", downTo: 16).image
+      return .json(completion(image?.pixels[0] == 0 ? #"{"tags": []}"# : #"{"tags": ["car"]}"#))
+    }
+    defer { server.close() }
+    let schema = try trial.folder.write(
+      "tags.json", #"{"properties": {"tags": {"type": "array", "items": {"enum": ["car"]}}}}"#)
+    let command = [
+      "run", "--teacher", server.url, "--teacher-model", "m", "--prompt", "?", "--schema", schema,
+      "--images", trial.folder.path("cameras"), "--student", TaskTrial.models + "/teacher:16",
+      "--workers", "1", "--dir", trial.folder.path("first"),
+    ]
+    let first = try await trial.comd(more: command)
+    #expect(try trial.report("first").verdict?.outcome == .unknown)
+    #expect(first.output.prefix { $0 != "\n" }.contains("within folders"))
+    let files = try ["first/report.html", "first/student/README.md"].map(trial.text)
+    #expect((files + [first.output]).allSatisfy { $0.contains("tags: car") })
+
+    let requests = server.requests.count
+    let lowered = try await trial.comd(more: command + ["--target", "0.05"])
+    let verdict = try #require(try trial.report("first").verdict)
+    #expect(verdict.target == 0.05 && verdict.outcome == .goodEnough)
+    #expect(
+      try trial.text("first/student/README.md").contains("**good-enough**. The target is 5 %"))
+    #expect(server.requests.count == requests && !lowered.log.contains("has been changed"))
+
+    let deleted = try trial.text("first/review.csv").split(separator: "\"")[1]
+    try FileManager.default.removeItem(atPath: trial.folder.path("cameras/" + deleted))
+    let next = try await trial.comd(
+      "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"))
+    #expect(next.log.contains("a new validation set is drawn") && server.requests.count == requests)
   }
 
   @Test("that follows a stranger's sends its endpoint neither a key nor a request")

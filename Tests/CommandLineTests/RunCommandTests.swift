@@ -25,7 +25,7 @@ struct RunCommandTests {
     #expect(options.count >= 20)
     let values = [
       "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "amount": "2",
-      "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME",
+      "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME", "fraction": "0.9",
     ]
     for option in options {
       var words = [String(option.2 ?? option.1)]

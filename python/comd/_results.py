@@ -58,7 +58,7 @@ class Report:
 
         Args:
             table: a list of the report, such as `iterations`, `workers` or `tokens`, or of its
-                verdict: `classes`, `fields` or `disagreements`.
+                verdict: `classes`, `fields`, `tags` or `disagreements`.
 
         Raises:
             LookupError: the report has no such table.

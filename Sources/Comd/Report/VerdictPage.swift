@@ -21,6 +21,7 @@ extension Verdict {
       <p>The task: \(escaped(prompt))</p>
       \(advice.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>")
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
+      \(htmlTable("Precision and recall of each tag, against the teacher", tagTable()))
       \(htmlTable("Accuracy on human labels", accuracyTable))
       \(htmlTable("Speed, memory and cost", speedTable))
       \(htmlTable("The choice of the classifier", trialTable))\(trialChart)

@@ -29,7 +29,8 @@ extension Verdict {
       parts.append("What to change:\n" + advice.map { "- " + $0 }.joined(separator: "\n"))
     }
     let tables = [
-      agreementTable(rowsMax: Self.rowsMax), accuracyTable, confusionTable, disagreementTable,
+      agreementTable(rowsMax: Self.rowsMax), tagTable(rowsMax: Self.rowsMax), accuracyTable,
+      confusionTable, disagreementTable,
       trialTable, inputTable, speedTable,
     ]
     for table in tables where !table.rows.isEmpty {
@@ -49,9 +50,10 @@ extension Verdict {
   }
 
   var reasons: [String] {
-    if let review, review.isDeciding {
-      return review.sentences + doubts + [
-        "The two agree on \(text(agreement.student)) of the validation images."
+    if restsOnReview {
+      return reviewSentences + doubts + cautions + [
+        "A loss of up to \(allowedLoss) counts as good enough.",
+        "The two agree on \(text(agreement.student)) of the validation images.",
       ]
     }
     var all = [
@@ -59,7 +61,7 @@ extension Verdict {
         + "validation images"
         + (restsOnLabels
           ? "."
-          : "; without labels, all of that interval has to reach \(percent(Self.agreementMin)).")
+          : "; without labels, all of that interval has to reach \(percent(agreementMin)).")
     ]
     if let effective = agreement.student.effective {
       all.append(
@@ -78,7 +80,7 @@ extension Verdict {
         "Its agreement is not clearly better than always giving the most frequent answer, "
           + "which agrees on \(percent(agreement.majority.value)).")
     }
-    all += reservations + (review?.sentences ?? [])
+    all += reservations + cautions + reviewSentences
     if let accuracy {
       let points = 100 * (accuracy.student.value - accuracy.teacher.value)
       let (low, high) = (100 * accuracy.difference.lowerBound, 100 * accuracy.difference.upperBound)
@@ -88,13 +90,13 @@ extension Verdict {
           + "and the teacher's \(percent(accuracy.teacher.value)) "
           + String(format: "(%+.1f points, from %+.1f to %+.1f); ", points, low, high)
           + (restsOnLabels
-            ? "a loss of up to \(Int(100 * Self.accuracyLossMax)) points counts as good enough."
+            ? "a loss of up to \(allowedLoss) counts as good enough."
             : accuracy.isRepresentative
               ? "\(Self.labelsMin) labels are needed to judge by them."
               : "they look like corrections, not a random sample, so they decide nothing."))
     }
     if outcome == .goodEnough, restsOnLabels, let accuracy,
-      accuracy.difference.lowerBound < -Self.accuracyLossMax
+      accuracy.difference.lowerBound < -accuracyLossMax
     {
       all.append("The labels alone do not show that, but it disagrees too rarely to lose more.")
     }
@@ -103,8 +105,10 @@ extension Verdict {
       all.append("About \(grouped(moreImages)) more \(noun) would decide.")
     }
     if let share = fallbackShare, share > 0 {
+      let assessed = assessedFallbackAgreement
+      let option = assessed == Self.fallbackAgreement ? "" : " with --agreement \(assessed)"
       all.append(
-        "To certify \(percent(Self.fallbackAgreement)) agreement, --fallback sends "
+        "To certify \(percent(assessed)) agreement, --fallback\(option) sends "
           + "\(percent(share)) of the images to the teacher."
       )
       if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
@@ -113,6 +117,8 @@ extension Verdict {
     }
     return all
   }
+
+  private var allowedLoss: String { String(format: "%g points", 100 * accuracyLossMax) }
 
   var advice: [String] {
     var all: [String] = []
@@ -127,25 +133,27 @@ extension Verdict {
         "The frozen encoder was better, with \(percent(frozen.value)): lower --learning-rate, or "
           + "keep it with `\(classifier.rerun) --student \(shellWord(classifier.chosen.student))`")
     }
-    let rare = classes.filter { $0.examples ?? 0 < Self.examplesMin }
+    let examples =
+      classes.map { ($0.name, $0.examples ?? 0) } + (tags ?? []).map { ($0.name, $0.examples) }
+    let rare = examples.filter { $0.1 < Self.examplesMin }.sorted { $0.1 < $1.1 }
     if !rare.isEmpty {
-      let names = rare.prefix(Self.rowsMax).map { "\($0.name) (\($0.examples ?? 0))" }
+      let names = rare.prefix(Self.rowsMax).map { name, count in "\(name) (\(count))" }
       all.append(
         "These classes have fewer than \(Self.examplesMin) training images, too few to trust the "
           + "student on them: "
           + names.joined(separator: ", ") + (rare.count > names.count ? ", …" : "")
           + ". Add images of them.")
     }
-    let weak = classes.filter { $0.student.interval.upperBound < Self.agreementMin }
+    let weak = classes.filter { $0.student.interval.upperBound < agreementMin }
     if outcome == .goodEnough {
-      if weak.isEmpty || restsOnLabels || review?.isDeciding == true { return all }
+      if weak.isEmpty || restsOnLabels || restsOnReview { return all }
       let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
       return all + [
         "It often disagrees where the teacher answers " + names.joined(separator: ", ")
           + ". If these classes matter, look at the disagreements in report.html."
       ]
     }
-    if agreement.majority.value >= Self.agreementMin {
+    if agreement.majority.value >= max(agreementMin, Self.defaultTarget) {
       all.append(
         "The teacher nearly always gives the same answer. If that is wrong, change the prompt and "
           + "check it with --preview; otherwise add images that have other answers.")
@@ -175,14 +183,14 @@ extension Verdict {
       classifier.map(nextStudents) ?? [
         "If that does not help, try a larger --student, which is slower."
       ]
-    if !restsOnLabels, review?.isDeciding != true,
+    if !restsOnLabels, !restsOnReview,
       moreImages != nil || agreement.student.total < Self.labelsMin
     {
       let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
       all.append(
         "To decide, give the next run more images and requests, and --validation-size \(size).")
     }
-    if !restsOnLabels, review?.isDeciding != true, agreement.student.total >= Self.labelsMin {
+    if !restsOnLabels, !restsOnReview, agreement.student.total >= Self.labelsMin {
       all.append(
         "Where they disagree, the teacher may be the one that is wrong: `comd review` with the "
           + "run's folder lets you decide. To measure both accuracies, fill in `label` in the "
@@ -270,6 +278,24 @@ extension Verdict {
       isText ? "character error rate" : nil,
     ]
     return (header.compactMap(\.self), rows)
+  }
+
+  /// - Parameter rowsMax: of more tags, those with the most errors are shown.
+  func tagTable(rowsMax: Int = .max) -> Table {
+    func errors(_ tag: Tag) -> Double {
+      [tag.precision, tag.recall].reduce(0) { $0 + Double($1.total) - Double($1.count) }
+    }
+    var shown = tags ?? []
+    if shown.count > rowsMax {
+      shown = Array(shown.sorted { errors($0) > errors($1) }.prefix(rowsMax))
+    }
+    func cells(_ share: Proportion) -> [String] {
+      [text(share), "\(share.count) of \(share.total)"]
+    }
+    let rows = shown.map { [shortened($0.name)] + cells($0.precision) + cells($0.recall) }
+    return (
+      ["tag", "precision (95 % interval)", "images", "recall (95 % interval)", "images"], rows
+    )
   }
 
   /// The classifiers that were tried, with frozen encoders.

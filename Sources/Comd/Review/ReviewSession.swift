@@ -1,6 +1,5 @@
 import BlobStore
 import CoordinatorRuntime
-import Datasets
 import Domain
 import Executors
 package import Foundation
@@ -27,6 +26,8 @@ package actor ReviewSession {
     var prompt: String
     var choices: [String]?
     var isDocument: Bool
+    /// Whether it has a key for "both are right".
+    var allowsBoth: Bool
     var item: Item?
     var decided: Int
     var open: Int
@@ -35,14 +36,6 @@ package actor ReviewSession {
     /// Whether the sample shows which model is better.
     var isClear: Bool
     var result: [String]
-  }
-
-  private struct Order: Decodable {
-    var id: String
-    /// Whether the first answer is right, and whether the second is.
-    var right: [Bool]
-    /// The correct answer, if neither is.
-    var label: String?
   }
 
   /// Images are drawn in rounds of this many, until as many disagreements wait.
@@ -108,11 +101,13 @@ package actor ReviewSession {
     case ("state", nil): wantsSuspects = wantsSuspects || amongSuspects
     case ("undo", _?): try change { _ = $0.decisions.popLast() }
     case ("decide", let body?):
-      guard let order = try? JSONDecoder().decode(Order.self, from: body), order.right.count == 2
-      else { throw ComdError.invalidInput("expected `id`, and two flags in `right`") }
+      guard let order = try? JSONDecoder().decode(ReviewOrder.self, from: body), order.isComplete
+      else {
+        throw ComdError.invalidInput("expected `id`, and two flags in `right` or `cannotTell`")
+      }
       // Otherwise another tab has decided it, or a key was pressed twice.
       if let image = find(order.id) {
-        let decision = try decision(order, about: image)
+        let decision = try order.decision(about: image, task)
         try change { $0.decisions.append(decision) }
       }
     case (_, nil) where name.hasPrefix("image/"):
@@ -134,29 +129,10 @@ package actor ReviewSession {
     return try JSONEncoder().encode(
       Page(
         prompt: task.prompt, choices: task.choices?.names, isDocument: task.schema != nil,
-        item: item,
+        allowsBoth: task.allowsSeveralAnswers, item: item,
         decided: state.decisions.count, open: waiting.count,
         isBusy: amongSuspects ? state.suspects == nil : mayDraw,
         isClear: review.better != nil, result: result))
-  }
-
-  private func decision(_ order: Order, about image: RunAnswers.Image) throws
-    -> ReviewState.Decision
-  {
-    var (teacher, student) =
-      image.showsTeacherFirst ? (order.right[0], order.right[1]) : (order.right[1], order.right[0])
-    var label = teacher == student ? nil : teacher ? image.teacher : image.student
-    if let text = order.label, !text.isEmpty {
-      guard let own = task.canonical(text) else {
-        throw ComdError.invalidInput(
-          task.choices == nil
-            ? "That is not a valid answer to this task." : "That is not one of the choices.")
-      }
-      (label, teacher, student) = (
-        own, task.agree(own, image.teacher ?? ""), task.agree(own, image.student ?? "")
-      )
-    }
-    return .init(image: image, teacherIsRight: teacher, studentIsRight: student, label: label)
   }
 
   /// The state in memory changes only once it is on disk.
@@ -175,7 +151,7 @@ package actor ReviewSession {
     let review = review
     var verdict = report.verdict
     verdict?.setReview(review)
-    var lines = [verdict?.headline].compactMap(\.self) + review.sentences + (verdict?.doubts ?? [])
+    var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
     if review.better == nil, !mayDraw, open().isEmpty {
       lines.append(
         "For a larger sample, rerun with --teacher, or with a higher --max-teacher-requests."
@@ -252,19 +228,9 @@ package actor ReviewSession {
         "the request limit is used up, so no images are drawn. To allow further ones, pass "
           + "--max-teacher-requests \(state.drawn.count + ReviewBudget.defaultImages)")
     }
-    var random = SeededRandom(seed: answers.seed, "review")
-    let known = Set((answers.all + state.drawn).map(\.name))
-    var names = try ImageListing.sample(
-      known.count + 2 * allowed.images, of: answers.folder, seed: random.next()
-    ).names.filter { !known.contains($0) }[...]
-    var seen = Set((answers.all + state.drawn).map(\.digest))
-    var images: [InputImage] = []
-    while images.count < allowed.images, let name = names.popFirst() {
-      guard var image = try? InputImage(file: path(of: name)), seen.insert(image.digest).inserted
-      else { continue }
-      image.name = name
-      images.append(image)
-    }
+    let candidates = ReviewCandidates(
+      run: answers, drawn: state.drawn, reporter: reporter, pixelMapping: card.pixelMapping)
+    let images = try await candidates.choose(allowed.images)
     reporter.announce(sending: images, of: answers.folder, prompt: task.prompt)
     while roundsAllowed == 0 { try await Task.sleep(for: .milliseconds(200)) }
     do {

@@ -12,6 +12,13 @@ struct ReviewState: Codable, Sendable {
     var studentIsRight: Bool
     /// The correct answer, if there is one and it is known.
     var label: String?
+    /// Absent in the decisions of comd 2.0.0, which had one key for "both" and "can't tell".
+    var cannotTell: Bool?
+
+    var finding: Verdict.Review.Decision {
+      if cannotTell ?? (teacherIsRight && studentIsRight) { return .cannotTell }
+      return .init(teacherIsRight: teacherIsRight, studentIsRight: studentIsRight)
+    }
   }
 
   /// Random images beyond the validation set, in the order in which they were drawn.
@@ -26,15 +33,16 @@ struct ReviewState: Codable, Sendable {
   func sample(of run: RunAnswers, _ task: ImageTask) -> [(
     image: RunAnswers.Image, Verdict.Review.Image
   )] {
-    let decided = Dictionary(
-      decisions.map { ($0.image.digest, ($0.teacherIsRight, $0.studentIsRight)) }
-    ) { $1 }
+    let decided = Dictionary(decisions.map { ($0.image.digest, $0.finding) }) { $1 }
     return (run.validation + drawn).compactMap { image in
       guard let teacher = image.teacher else { return nil }
       let student = image.student ?? ""
-      let given = image.label.map { (task.agree($0, teacher), task.agree($0, student)) }
-      let isRight = task.agree(teacher, student) ? nil : decided[image.digest] ?? given
-      return (image, .init(teacher: teacher, student: student, isRight: isRight))
+      let given = image.label.map {
+        Verdict.Review.Decision(
+          teacherIsRight: task.agree($0, teacher), studentIsRight: task.agree($0, student))
+      }
+      let decision = task.agree(teacher, student) ? nil : decided[image.digest] ?? given
+      return (image, .init(teacher: teacher, student: student, decision: decision))
     }
   }
 
@@ -44,8 +52,10 @@ struct ReviewState: Codable, Sendable {
       let decided = Set(decisions.map(\.image.digest))
       return (suspects ?? []).filter { !decided.contains($0.digest) }
     }
-    return sample(of: run, task).filter { $1.isRight == nil && !task.agree($1.teacher, $1.student) }
-      .map(\.image)
+    return sample(of: run, task).filter {
+      $1.decision == nil && !task.agree($1.teacher, $1.student)
+    }
+    .map(\.image)
   }
 
   /// The decisions as a file for `--labels`.
@@ -80,7 +90,7 @@ extension ReviewState {
 
   /// The images about which both answers were found wrong, and no label was given.
   var rejectedImages: Set<ContentID> {
-    let rejections = decisions.filter { !$0.teacherIsRight && !$0.studentIsRight }
+    let rejections = decisions.filter { $0.finding == .neither }
     return Set(rejections.filter { $0.label == nil }.map(\.image.digest.contentID))
   }
 }

@@ -235,8 +235,8 @@ extension RunOptions {
     return settings
   }
 
-  /// Until a task's run has started, as after a preview, its options may change. Budget and
-  /// prices always may, and so may the target and the limit of `comd label`.
+  /// Until a task's run has started, as after a preview, its options may change. Budget, prices
+  /// and the verdict's target always may, and so may the agreement and the limit of `comd label`.
   private func requireReplaceable(
     _ saved: ClusterSettings, by settings: ClusterSettings, at path: String, in folder: String
   ) throws {
@@ -247,7 +247,7 @@ extension RunOptions {
     let keys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
     let isLabeling = saved.task?.agreement != nil && settings.task?.agreement != nil
     let free =
-      ["budget", "task.allow_blank_images"]
+      ["budget", "task.allow_blank_images", "task.target"]
       + (isLabeling ? ["task.agreement", "task.max_teacher_requests"] : [])
     if isUnedited, keys.allSatisfy({ free.contains($0) || $0.contains(".price") }) { return }
     let changes = keys.sorted().prefix(3).map {

@@ -44,6 +44,9 @@ public struct RunOptions: Hashable, Sendable {
   public var schema: String?
   /// With a prompt: files or class folders with human labels.
   public var labels: [String] = []
+  /// With a prompt: the agreement with the teacher at which the student is good enough. It may be
+  /// changed after the run, which then only computes its verdict again.
+  public var target: Double?
   /// With a prompt: which images stay on one side of the validation split, and count as one.
   public var grouping: Grouping?
   /// The number of images or instructions that are kept out of training.
@@ -123,6 +126,7 @@ extension RunOptions {
       task.agreement = agreement
       task.resolution = resolution ?? (student == nil ? task.resolution : .auto)
       task.teacherResolution = teacher.resolution ?? task.teacherResolution
+      task.target = target ?? task.target
       task.grouping = grouping ?? task.grouping
       task.calibrates = task.calibrates && calibrates
       task.imageOptions = imageOptions.overriding(task.imageOptions)
@@ -258,6 +262,7 @@ extension RunOptions {
     if prompt == nil, imageOptions != ImageOptions() {
       throw ComdError.invalidInput("--pixel-range, --alpha and --allow-blank-images need --prompt")
     }
+    if prompt == nil, target != nil { throw ComdError.invalidInput("--target needs --prompt") }
     if prompt == nil, resolution?.isAdjusted == true {
       throw ComdError.invalidInput("--resolution \(resolution ?? .auto) needs --prompt")
     }

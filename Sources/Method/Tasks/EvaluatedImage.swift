@@ -17,7 +17,8 @@ extension ImageTask {
   /// - Parameter field: of the schema; empty for the whole answer.
   func agree(_ a: String?, _ b: String?, at field: [String] = []) -> Bool {
     guard let a, let b else { return false }
-    return field.isEmpty ? agree(a, b) : agree(value(of: a, at: field), value(of: b, at: field))
+    if field.isEmpty { return agree(a, b) }
+    return agree(value(of: a, at: field), value(of: b, at: field), at: root.member(at: field))
   }
 
   /// Images that the teacher did not answer do not count; those that the student did not answer

@@ -1,6 +1,6 @@
 /// Which images are not independent: they stay on one side of the split, and count as one.
-public enum Grouping: String, CaseIterable, Sendable {
-  /// Near-duplicates, and the frames of a video.
+public enum Grouping: String, CaseIterable, Codable, Sendable {
+  /// Near-duplicates, also mirrored or rotated ones, and the frames of a video.
   case auto
   /// The images of a folder.
   case folder
@@ -72,7 +72,8 @@ struct ImageGroups {
 
   /// Also for an image outside the sample, as far as its name tells.
   func group(of name: String) -> String {
-    grouping == .folder ? folder(name) : groups[name] ?? videos[Self.frame(name).stem] ?? name
+    grouping == .folder
+      ? folder(ofImage: name) : groups[name] ?? videos[Self.frame(name).stem] ?? name
   }
 
   /// The similarity of each image to the next, and whether they are frames of a video: most are
@@ -96,6 +97,30 @@ struct ImageGroups {
   }
 }
 
-func folder(_ name: String) -> String {
+/// The folder of an image, as `Grouping.folder` understands it.
+public func folder(ofImage name: String) -> String {
   String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
+}
+
+extension Grouping {
+  /// The candidates that are new: the first of each group that has none of the known images.
+  ///
+  /// - Parameter known: an image without a thumbnail is grouped by its name alone.
+  public func newImages(
+    among candidates: [(name: String, thumbnail: Thumbnail)],
+    beside known: [(name: String, thumbnail: Thumbnail?)]
+  ) -> [String] {
+    let readable = known.compactMap { image in image.thumbnail.map { (image.name, $0) } }
+    // As in the split, a near-duplicate is not new because it is in another folder.
+    let rules: [Grouping] = self == .folder ? [.folder, .auto] : [self]
+    var new = candidates
+    for rule in rules {
+      let groups = ImageGroups(readable + new, rule)
+      var taken = Set(known.map { groups.group(of: $0.name) })
+      new = new.filter { taken.insert(groups.group(of: $0.name)).inserted }
+      // Unless the user has said how they are related, nothing shows that these are new.
+      if self == .auto { new.removeAll { groups.lookalikes.contains($0.name) } }
+    }
+    return new.map(\.name)
+  }
 }

@@ -180,9 +180,10 @@ extension ImageTask {
 // MARK: - Comparing answers
 
 extension ImageTask {
-  /// Whether two answers agree; JSON documents do if all their fields agree.
+  /// Whether two answers agree; JSON documents do if all their fields agree. Choices and the values
+  /// of enums have to be equal, at any depth. Only free text may differ a little.
   public func agree(_ a: String, _ b: String) -> Bool {
-    choices == nil ? agree(value(of: a), value(of: b)) : a == b
+    choices == nil ? agree(value(of: a), value(of: b), at: root) : a == b
   }
 
   /// The paths of the schema's properties that are not objects themselves; empty without any.
@@ -208,24 +209,43 @@ extension ImageTask {
     field.reduce(value(of: text)) { $0.member($1) ?? .null }
   }
 
-  func agree(_ a: JSONValue, _ b: JSONValue) -> Bool {
+  func agree(_ a: JSONValue, _ b: JSONValue, at place: SchemaPlace) -> Bool {
     switch (a, b) {
-    case (.string(let a), .string(let b)): return textsAgree(a, b)
+    case (.string(let text), .string(let other)):
+      if text.utf8.elementsEqual(other.utf8) { return true }
+      return !place.hasLiteral(a) && !place.hasLiteral(b) && textsAgree(text, other)
     case (.object(let members), .object(let others)):
       return members.count == others.count
         && members.allSatisfy { member in
-          b.member(member.name).map { agree(member.value, $0) } == true
+          b.member(member.name).map { agree(member.value, $0, at: place.member(member.name)) }
+            == true
         }
-    case (.array(let a), .array(let b)):
+    case (.array(let items), .array(let others)):
+      let item = place.item
       // Tags have no order; numbers, such as coordinates, have one.
-      let texts = [a, b].map { values in
-        values.compactMap { if case .string(let text) = $0 { comparable(text) } else { nil } }
+      if !place.isSequence, let tags = tagCounts(items, at: item),
+        let otherTags = tagCounts(others, at: item)
+      {
+        return tags == otherTags
       }
-      if texts[0].count == a.count, texts[1].count == b.count {
-        return texts[0].sorted() == texts[1].sorted()
-      }
-      return a.elementsEqual(b, by: agree)
+      return items.elementsEqual(others) { agree($0, $1, at: item) }
     default: return a == b
     }
+  }
+
+  /// An item of an array of strings, in the form in which it is compared.
+  private enum ComparedTag: Hashable {
+    case literal([UInt8])
+    case text(String)
+  }
+
+  /// How often each item occurs; nil unless all are strings.
+  private func tagCounts(_ items: [JSONValue], at place: SchemaPlace) -> [ComparedTag: Int]? {
+    var tags: [ComparedTag] = []
+    for item in items {
+      guard case .string(let text) = item else { return nil }
+      tags.append(place.hasLiteral(item) ? .literal(Array(text.utf8)) : .text(comparable(text)))
+    }
+    return occurrences(of: tags)
   }
 }

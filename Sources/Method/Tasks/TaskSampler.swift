@@ -3,8 +3,7 @@ public import Domain
 
 /// Draws a `TaskSplit`. It reads only the images that it may use, however large the folder is.
 ///
-/// Images are taken in the order of a seeded hash of their names, so adding some to the folder does
-/// not reshuffle the others.
+/// Images are taken in a `RandomOrder`.
 public struct TaskSampler {
   /// What is known about a readable image.
   public typealias Content = (digest: Digest, thumbnail: Thumbnail)
@@ -21,8 +20,10 @@ public struct TaskSampler {
 
   /// By the name of the image.
   public var labels: [String: TaskSplit.Label] = [:]
-  /// The split of an earlier run: its validation images stay out of training.
+  /// The split of an earlier run. Its validation set is kept, unless images of it are `lost`.
   public var previous: TaskSplit?
+  /// The images that a preview has paid for. Those that are not validated on are trained on first.
+  public var previewed: Set<String> = []
   /// Nil chooses it from the number of images, or keeps the previous one.
   public var validationSize: Int?
   public var grouping = Grouping.auto
@@ -40,6 +41,9 @@ public struct TaskSampler {
   public private(set) var excluded: [(name: String, reason: Exclusion)] = []
   /// The validation images that look like most others: see `ImageGroups.lookalikes`.
   public private(set) var lookalikes = 0
+  /// The images that the earlier run was evaluated on, and that have been deleted or changed. They
+  /// may be those that its student got wrong, so the others are no longer a random sample.
+  public private(set) var lost: [String] = []
   /// The images whose human label is ignored, because a copy of them has another one.
   public private(set) var conflicts: [(name: String, copy: String)] = []
 
@@ -79,12 +83,19 @@ public struct TaskSampler {
 
   /// - Parameter isAnswered: whether the previous run has the teacher's answer about an image.
   public mutating func split(isAnswered: (Digest) throws -> Bool) throws -> TaskSplit {
-    let (order, labeled) = (shuffled(names), shuffled(labels.keys.sorted()))
+    let random = RandomOrder(of: names, seed: seed)
+    var order = random.sorted(names)
+    let labeled = random.sorted(Array(labels.keys))
     try load(labeled)
     assignLabels()
     let previous = try previous.map { try located($0, among: order) }
+    let found = Set((previous?.evaluation ?? []).compactMap { content($0.name)?.digest })
+    lost = (self.previous?.evaluation ?? []).filter { !found.contains($0.digest) }.map(\.name)
+    // The names are the same as before if images were only overwritten, but the order must not be.
+    if !lost.isEmpty { order = RandomOrder(of: names + lost, seed: ~seed).sorted(names) }
     // A split that has a folder on both sides cannot be kept if folders are now to stay together.
-    let kept = previous.flatMap { grouping == .folder && $0.mixesFolders ? nil : $0 }
+    let isKept = lost.isEmpty && !(grouping == .folder && previous?.mixesFolders == true)
+    let kept = isKept ? previous : nil
     var split = TaskSplit()
     split.images = names.count
     trainedBefore.formUnion(kept?.training.map(\.digest) ?? [])
@@ -93,10 +104,6 @@ public struct TaskSampler {
       ?? Self.defaultValidationSize(of: min(names.count, requestsMax))
     split.validation = try take(.max, from: kept?.validation.map(\.name) ?? [])
     split.labeled = try take(.max, from: kept?.labeled.map(\.name) ?? [])
-    // Nor is an earlier validation image trained on that was not found under its new name.
-    for item in kept == nil ? [] : self.previous?.evaluation ?? [] where taken[item.digest] == nil {
-      taken[item.digest] = item.name
-    }
     try findGroups(order, with: split.evaluation.map(\.name), validationSize: size)
     let members = Dictionary(grouping: sample, by: groups.group)
     let held = validationGroups(members, after: split.evaluation, size: size)
@@ -125,7 +132,8 @@ public struct TaskSampler {
     split.requests = try split.evaluation.count { try !isAnswered($0.digest) }
     try addTraining(
       to: &split, free: labeled + (previous.map { $0.training + $0.evaluation } ?? []).map(\.name),
-      others: order, isAnswered: isAnswered)
+      others: order.filter(previewed.contains) + order.filter { !previewed.contains($0) },
+      isAnswered: isAnswered)
     split.unused += names.count {
       !decided.contains($0) && (contents[$0].map { $0 != nil } ?? true)
     }
@@ -345,17 +353,25 @@ public struct TaskSampler {
   }
 
   private func content(_ name: String) -> Content? { contents[name] ?? nil }
-
-  private func shuffled(_ names: [String]) -> [String] {
-    names.map { (randomKey(of: $0, seed: seed), $0) }.sorted(by: <).map(\.1)
-  }
 }
 
-/// An image's place in a random order, which does not depend on the other images.
-public func randomKey(of name: String, seed: UInt64) -> UInt64 {
-  name.utf8.reduce(seed) { state, byte in
-    var random = SeededRandom(seed: state ^ UInt64(byte))
-    return random.next()
+extension TaskSampler {
+  /// From this `Thumbnail.edgeSimilarity` on, two images probably show the same scene.
+  private static let neighborSimilarity: Float = 0.8
+  /// That takes a second or two for the largest default validation set.
+  private static let neighborsMax = 2_000
+
+  /// The validation images that look like a training image, although they are not in its group.
+  ///
+  /// - Parameter split: as `split(isAnswered:)` has returned it.
+  public func neighbored(in split: TaskSplit) -> [Digest] {
+    let training = split.training.prefix(Self.neighborsMax).compactMap {
+      content($0.name)?.thumbnail
+    }
+    return split.validation.filter { item in
+      guard let own = content(item.name)?.thumbnail else { return false }
+      return training.contains { own.edgeSimilarity(to: $0) >= Self.neighborSimilarity }
+    }.map(\.digest)
   }
 }
 

@@ -59,6 +59,7 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   }
 
   var mixesFolders: Bool {
-    !Set(evaluation.map { folder($0.name) }).isDisjoint(with: training.map { folder($0.name) })
+    let held = Set(evaluation.map { folder(ofImage: $0.name) })
+    return training.contains { held.contains(folder(ofImage: $0.name)) }
   }
 }

@@ -1,7 +1,8 @@
 import Domain
 public import Formats
 
-/// An image at 16 × 16 pixels, by which a resized or recompressed copy of it is recognized.
+/// An image at 16 × 16 pixels, by which a copy of it is recognized that was resized, recompressed,
+/// mirrored, or rotated by a multiple of 90 degrees.
 public struct Thumbnail: Hashable, Sendable {
   private static let side = 16
   /// (side, side, 3): the mean of each cell.
@@ -12,6 +13,20 @@ public struct Thumbnail: Hashable, Sendable {
   private let (means, contrast): (SIMD3<Float>, Float)
   /// From 0.25 for a smooth image to 1 for noise.
   private let sharpness: Float
+  /// For each of `symmetries`, the mean of each of 4 × 4 blocks of cells, over all channels.
+  private let blocks: [SIMD16<Float>]
+
+  /// The 8 symmetries of a square, the identity first. Each has, for every index of `cells`, the
+  /// index from which the mirrored or rotated image takes its value.
+  private static let symmetries: [[Int]] = (0..<8).map { symmetry in
+    (0..<3 * side * side).map { index in
+      var (y, x) = (index / 3).quotientAndRemainder(dividingBy: side)
+      if symmetry & 1 != 0 { x = side - 1 - x }
+      if symmetry & 2 != 0 { y = side - 1 - y }
+      if symmetry & 4 != 0 { swap(&x, &y) }
+      return 3 * (y * side + x) + index % 3
+    }
+  }
 
   /// Images are decoded with at least this many pixels on each side.
   public static let decodedSide = 256
@@ -48,6 +63,14 @@ public struct Thumbnail: Hashable, Sendable {
       }
     }
     self.cells = cells
+    blocks = Self.symmetries.map { sources in
+      var sums = SIMD16<Float>.zero
+      for (index, source) in sources.enumerated() {
+        let (y, x) = (index / 3).quotientAndRemainder(dividingBy: side)
+        sums[y / 4 * 4 + x / 4] += Float(cells[source])
+      }
+      return sums / Float(cells.count / 16)
+    }
     checksum = fnv1a(image.pixels)
     let colors = stride(from: 0, to: cells.count, by: 3).map {
       SIMD3<Float>(SIMD3(cells[$0], cells[$0 + 1], cells[$0 + 2]))
@@ -65,25 +88,41 @@ public struct Thumbnail: Hashable, Sendable {
     sharpness = (sums.x / max(1, sums.y)).squareRoot()
   }
 
-  /// Whether the cells are nearly equal: as they are, or apart from exposure and color cast.
+  /// Whether the cells are nearly equal under one of the symmetries: as they are, or apart from
+  /// exposure and color cast.
   func resembles(_ other: Thumbnail) -> Bool {
-    func isClose(most: Float, mean: Float, _ difference: (Float, Float, Int) -> Float) -> Bool {
+    // Print on a white page has little contrast at this size, so all such pages are close.
+    let tolerance = min(20, max(4, contrast, other.contrast))
+    if isClose(to: other, gain: 1, offset: .zero, most: tolerance, mean: 3) { return true }
+    guard min(contrast, other.contrast) > 1 else { return false }
+    let gain = contrast / other.contrast
+    return isClose(
+      to: other, gain: gain, offset: means - gain * other.means, most: 0.6 * contrast,
+      mean: 0.1 * contrast)
+  }
+
+  /// Whether, under one of the symmetries, these cells differ from `gain * other + offset` by at
+  /// most `most` each, and by at most `mean` on average.
+  private func isClose(
+    to other: Thumbnail, gain: Float, offset: SIMD3<Float>, most: Float, mean: Float
+  ) -> Bool {
+    let own = blocks[0] - offset.sum() / 3
+    return other.blocks.indices.contains { symmetry in
+      // Blocks differ no more than their cells do on average, which rules out nearly every pair
+      // with a few instructions.
+      let coarse = own - gain * other.blocks[symmetry]
+      var coarseSum: Float = 0
+      for block in 0..<16 { coarseSum += abs(coarse[block]) }
+      if coarseSum > 16 * mean { return false }
       var sum: Float = 0
-      for index in cells.indices {
-        let distance = abs(difference(Float(cells[index]), Float(other.cells[index]), index % 3))
+      for (index, source) in Self.symmetries[symmetry].enumerated() {
+        let expected = gain * Float(other.cells[source]) + offset[index % 3]
+        let distance = abs(Float(cells[index]) - expected)
         if distance > most { return false }
         sum += distance
       }
       return sum <= mean * Float(cells.count)
     }
-    // Print on a white page has little contrast at this size, so all such pages are close.
-    let tolerance = min(20, max(4, contrast, other.contrast))
-    if isClose(most: tolerance, mean: 3, { a, b, _ in a - b }) { return true }
-    let gain = contrast / max(1, other.contrast)
-    return min(contrast, other.contrast) > 1
-      && isClose(most: 0.6 * contrast, mean: 0.1 * contrast) {
-        $0 - means[$2] - gain * ($1 - other.means[$2])
-      }
   }
 
   /// The cosine similarity of the differences between neighboring cells: about 0 for unrelated

@@ -22,11 +22,11 @@ extension Verdict {
     worst.total += unmeasuredImages ?? 0
     let low = worst.interval(scaledBy: scale).lowerBound
     guard restsOnLabels, let accuracy else {
-      let bar = max(Self.agreementMin, agreement.majority.value)
+      let bar = max(agreementMin, agreement.majority.value)
       let high = agreement.student.interval(scaledBy: scale).upperBound
       return (agreement.student.value - bar, low - bar, high - bar)
     }
-    let (gain, allowed) = (accuracy.difference(scaledBy: scale), Self.accuracyLossMax)
+    let (gain, allowed) = (accuracy.difference(scaledBy: scale), accuracyLossMax)
     // Accuracy is lost only where the two disagree, and more images than the labeled ones show
     // that.
     let lowest = max(gain.lowerBound, scale == 1 ? low - 1 : -1)
@@ -34,19 +34,17 @@ extension Verdict {
     return (estimate + allowed, lowest + allowed, gain.upperBound + allowed)
   }
 
-  /// - Parameters:
-  ///   - doubts: reservations that make every figure doubtful.
-  ///   - missed: from `ImageTask.missedClasses`.
-  mutating func decide(doubts: [String], missed: [String], isMissedWithFallback: Bool) {
-    reservations = doubts + (missed.isEmpty ? [] : [Self.misses(missed)])
+  /// - Parameter doubts: reservations that make every figure doubtful.
+  mutating func decide(doubts: [String], isWeakWithFallback: Bool) {
+    reservations = doubts + WeakClass.sentences(about: weakClasses ?? [])
     let lead = lead()
     // A student that has learned the corrections of a poor teacher rarely agrees with it.
     let labels = restsOnLabels ? accuracy.map { ($0.student, $0.majority?.value ?? 1) } : nil
     let beatsConstant = beatsMajority || labels.map { $0.interval.lowerBound > $1 } == true
     let mayBeatConstant =
       agreement.student.value > agreement.majority.value || labels.map { $0.value > $1 } == true
-    let isOpen = mayBeatConstant && missed.isEmpty && lead.high >= 0
-    let isHelped = beatsMajority && fallbackShare ?? 1 <= 0.5 && !isMissedWithFallback
+    let isOpen = mayBeatConstant && weakClasses == nil && lead.high >= 0
+    let isHelped = beatsMajority && fallbackShare ?? 1 <= 0.5 && !isWeakWithFallback
     if agreement.student.total < Self.validationMin {
       outcome = .unknown
     } else if isOpen, lead.low >= 0, beatsConstant {
@@ -65,14 +63,37 @@ extension Verdict {
     moreImages = scale < 0.99 * most ? Int(((scale - 1) * images).rounded(.up)) : nil
   }
 
-  private static let missesPrefix = "The student often misses "
-
-  static func misses(_ classes: [String]) -> String {
-    missesPrefix + classes.prefix(20).joined(separator: ", ") + (classes.count > 20 ? ", …." : ".")
+  /// The reservations that do not rest on the teacher being right.
+  public var doubts: [String] {
+    reservations.dropLast(WeakClass.sentences(about: weakClasses ?? []).count)
   }
 
-  /// The reservations that do not rest on the teacher being right.
-  public var doubts: [String] { reservations.filter { !$0.hasPrefix(Self.missesPrefix) } }
+  /// Sentences about the limits of the result that, unlike `reservations`, do not change the
+  /// outcome.
+  public var cautions: [String] {
+    let names = (untrainedClasses ?? []).map { String($0.prefix(60)) }
+    return (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
+      + WeakClass.sentence(
+        "The student has not learned these answers, which no training image has:", names)
+  }
+
+  /// The significant ones. A few labels have hardly any image of a rare class, so the teacher's
+  /// answers count even if the outcome rests on labels, unless those clear the class.
+  func findWeakClasses(_ classes: AnswerClasses, in answers: [EvaluatedImage]) -> [WeakClass] {
+    func find(against expected: (EvaluatedImage) -> String?) -> [WeakClass] {
+      let pairs = answers.compactMap { row in
+        expected(row).map { AnswerClasses.Pair(expected: $0, given: row.student?.text) }
+      }
+      return classes.weakClasses(pairs).filter { $0.isSignificant(target: agreementMin) }
+    }
+    let againstTeacher = find { $0.isValidation ? $0.teacher : nil }
+    guard restsOnLabels else { return againstTeacher }
+    let againstLabels = find { $0.label }
+    let cleared = classes.cleared(
+      by: answers.compactMap { row in row.label.map { (row.teacher, row.student?.text, $0) } })
+    let settled = Set(againstLabels.map(\.name) + cleared)
+    return againstLabels + againstTeacher.filter { !settled.contains($0.name) }
+  }
 
   /// The images that the teacher gave no valid answer about may all be of one kind.
   var unansweredClasses: [String] {
@@ -84,27 +105,5 @@ extension Verdict {
         + "images"
         + (absent.isEmpty ? "." : ", and never answered \(absent.joined(separator: ", ")).")
     ]
-  }
-}
-
-extension ImageTask {
-  /// The answers, or values of a field, that the student gives in fewer than two thirds of their
-  /// images, and significantly less often than `Verdict.agreementMin`: each as `name (2 of 13)`.
-  func missedClasses(_ answers: [(expected: String, given: String?)]) -> [String] {
-    var counts: [String: (right: Int, all: Int)] = [:]
-    for (expected, given) in answers {
-      let values = fieldValues(of: expected)
-      let own = agree(expected, given) ? values : given.map(fieldValues) ?? []
-      for value in values {
-        let (right, all) = counts[value] ?? (0, 0)
-        counts[value] = (right + (own.contains(value) ? 1 : 0), all + 1)
-      }
-    }
-    let tested = counts.filter { $0.value.all >= 3 }
-    return tested.filter { _, count in
-      let (right, wrong) = (Double(count.right), Double(count.all - count.right))
-      return right < 2 * wrong
-        && betaCDF(1 - Verdict.agreementMin, wrong, right + 1) < 0.05 / Double(tested.count)
-    }.map { "\($0.key.prefix(60)) (\($0.value.right) of \($0.value.all))" }.sorted()
   }
 }

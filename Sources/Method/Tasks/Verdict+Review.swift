@@ -6,15 +6,42 @@ extension Verdict {
   /// Where the two agree, both are right or both are wrong, so the disagreements alone determine
   /// the difference between their accuracies.
   public struct Review: Codable, Equatable, Sendable {
+    /// What a person has said about a disagreement.
+    public enum Decision: Hashable, Sendable {
+      case teacher, student, both, neither
+      /// The person cannot tell who is right. That is no evidence for either model.
+      case cannotTell
+
+      public init(teacherIsRight: Bool, studentIsRight: Bool) {
+        switch (teacherIsRight, studentIsRight) {
+        case (true, true): self = .both
+        case (true, false): self = .teacher
+        case (false, true): self = .student
+        case (false, false): self = .neither
+        }
+      }
+    }
+
     /// An image of the sample, and what was decided about it.
     public struct Image: Sendable {
       public var teacher: String
       public var student: String
-      /// Whether each is right; nil if they agree, or nobody has decided yet.
-      public var isRight: (teacher: Bool, student: Bool)?
+      /// Nil if they agree, or nobody has decided yet.
+      public var decision: Decision?
 
-      public init(teacher: String, student: String, isRight: (teacher: Bool, student: Bool)?) {
-        (self.teacher, self.student, self.isRight) = (teacher, student, isRight)
+      public init(teacher: String, student: String, decision: Decision?) {
+        self.teacher = teacher
+        self.student = student
+        self.decision = decision
+      }
+
+      /// The answer against which the student's classes are checked: the teacher's, unless the
+      /// student's is known to be as good.
+      fileprivate var expected: String {
+        switch decision {
+        case .student?, .both?, nil: student
+        case .teacher?, .neither?, .cannotTell?: teacher
+        }
       }
     }
 
@@ -26,57 +53,96 @@ extension Verdict {
     /// Where only the student is right, and where only the teacher is.
     public private(set) var wins = 0
     public private(set) var losses = 0
+    /// Where the person could not tell; absent if there is no such image.
+    public private(set) var cannotTell: Int?
     /// The 95 % confidence interval of the student's accuracy minus the teacher's. It holds
-    /// whenever the person stops, also if that is because of the result.
+    /// whenever the person stops, also if that is because of the result, and whoever is right where
+    /// the person could not tell.
     public private(set) var difference = -1.0...1.0
     /// Absent unless the interval shows it.
     public private(set) var better: Model?
-    /// See `ImageTask.missedClasses`.
-    var missed: [String] = []
+    /// Significant or not, since the target may change later.
+    fileprivate var weakClasses: [WeakClass]?
+    /// See `AnswerClasses.cleared(by:)`.
+    fileprivate var clearedClasses: [String]?
+    /// The missed classes in a review of comd 2.0.0, each with its counts.
+    fileprivate var missed: [String]?
 
     /// - Parameter sample: in the order in which it was drawn.
     public init(_ task: ImageTask, _ sample: [Image]) {
-      let known = sample.prefix { $0.isRight != nil || task.agree($0.teacher, $0.student) }
-      let decided = known.compactMap(\.isRight)
-      (images, decisions) = (known.count, decided.count)
-      (wins, losses) = (decided.count { !$0 && $1 }, decided.count { $0 && !$1 })
-      difference = sequentialPairedInterval(wins: wins, losses: losses, of: images, risk: 0.05)
+      let known = sample.prefix { $0.decision != nil || task.agree($0.teacher, $0.student) }
+      let decided = known.compactMap(\.decision)
+      let unknown = decided.count { $0 == .cannotTell }
+      images = known.count
+      decisions = decided.count
+      wins = decided.count { $0 == .student }
+      losses = decided.count { $0 == .teacher }
+      cannotTell = unknown > 0 ? unknown : nil
+      let worst = sequentialPairedInterval(
+        wins: wins, losses: losses + unknown, of: images, risk: 0.05)
+      let best = sequentialPairedInterval(
+        wins: wins + unknown, losses: losses, of: images, risk: 0.05)
+      difference = worst.lowerBound...max(worst.lowerBound, best.upperBound)
       better = difference.lowerBound > 0 ? .student : difference.upperBound < 0 ? .teacher : nil
-      missed = task.missedClasses(
-        known.compactMap { image in
-          guard let (teacher, student) = image.isRight else {
-            return (image.student, image.student)
-          }
-          return student || teacher ? (student ? image.student : image.teacher, image.student) : nil
-        })
+      let classes = AnswerClasses(task)
+      weakClasses = classes.weakClasses(
+        known.map { AnswerClasses.Pair(expected: $0.expected, given: $0.student) })
+      clearedClasses = classes.cleared(
+        by: known.filter { $0.decision != nil }.map { ($0.teacher, $0.student, $0.expected) })
     }
 
-    /// Whether the interval is on one side of the loss that is good enough.
-    public var isDeciding: Bool { !difference.contains(-Verdict.accuracyLossMax) }
-
-    public var sentences: [String] {
-      let points = 100 * (Double(wins) - Double(losses)) / Double(max(1, images))
-      let (low, high) = (100 * difference.lowerBound, 100 * difference.upperBound)
+    fileprivate var sentences: [String] {
+      let lead = Double(wins) - Double(losses) - Double(cannotTell ?? 0)
+      let figures = String(
+        format: " (student minus teacher: %+.1f points, from %+.1f to %+.1f).",
+        100 * lead / Double(max(1, images)), 100 * difference.lowerBound,
+        100 * difference.upperBound)
       let finding =
         better.map { "The \($0.rawValue) is the more accurate model" }
         ?? "That does not show which model is more accurate"
-      let figures = " (student minus teacher: %+.1f points, from %+.1f to %+.1f)."
       let noun = decisions == 1 ? "disagreement" : "disagreements"
-      return [
+      var all = [
         "A person has decided \(decisions) \(noun) among \(images) random images: only the "
-          + "student was right on \(wins), and only the teacher on \(losses).",
-        finding + String(format: figures, points, low, high),
-      ] + (missed.isEmpty ? [] : [Verdict.misses(missed)])
+          + "student was right on \(wins), and only the teacher on \(losses)."
+      ]
+      if let cannotTell {
+        all.append(
+          "The person could not tell on \(cannotTell) of them, which count against the student, "
+            + "except at the upper end of the interval.")
+      }
+      return all + [finding + figures]
+        + WeakClass.sentence("The student often misses", missed ?? [])
     }
+  }
+
+  /// Whether a review's interval is on one side of the loss that is good enough.
+  public var restsOnReview: Bool { review?.difference.contains(-accuracyLossMax) == false }
+
+  /// What the review shows; empty without one.
+  public var reviewSentences: [String] {
+    (review?.sentences ?? []) + WeakClass.sentences(about: weakClassesAfterReview)
+  }
+
+  /// Those that the review has found. If the outcome rests on it, they include those of the
+  /// validation set, which the review may not have reached, unless it has cleared them.
+  private var weakClassesAfterReview: [WeakClass] {
+    let found = (review?.weakClasses ?? []).filter { $0.isSignificant(target: agreementMin) }
+    guard restsOnReview else { return found }
+    let settled = Set(found.map(\.name) + (review?.clearedClasses ?? []))
+    return found + (weakClasses ?? []).filter { !settled.contains($0.name) }
   }
 
   /// Takes in a review, in place of any earlier one. If it decides, the outcome rests on it, and
   /// not on agreement with the teacher.
   public mutating func setReview(_ review: Review?) {
     let before = outcomeBeforeReview ?? outcome
-    (self.review, outcomeBeforeReview, outcome) = (review, review.map { _ in before }, before)
-    guard let review, review.isDeciding else { return }
-    if review.difference.lowerBound > -Self.accuracyLossMax, review.missed.isEmpty {
+    self.review = review
+    outcomeBeforeReview = review == nil ? nil : before
+    outcome = before
+    guard let review else { return }
+    let hasWeakClass = !weakClassesAfterReview.isEmpty || review.missed?.isEmpty == false
+    guard restsOnReview || hasWeakClass else { return }
+    if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
       outcome = doubts.isEmpty && beatsMajority ? .goodEnough : .unknown
     } else if before != .needsFallback {
       outcome = .notGoodEnough

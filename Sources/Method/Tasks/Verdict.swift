@@ -114,29 +114,35 @@ public struct Verdict: Codable, Equatable, Sendable {
     }
   }
 
-  /// Without labels, a student is good enough from this agreement on, if it also beats the majority
-  /// answer. With `labelsMin` or more, its accuracy may be this far below the teacher's.
-  public static let agreementMin = 0.9
-  public static let accuracyLossMax = 0.04
+  /// With this many labels, the outcome rests on accuracy instead of agreement.
   public static let labelsMin = 50
-  /// The agreement for which a fallback is assessed.
-  public static let fallbackAgreement = 0.95
   /// A class with fewer training images is called rare.
   public static let examplesMin = 10
   static let validationMin = 20
   private static let disagreementsMax = 12
 
   public var outcome = Outcome.unknown
+  /// The agreement that the user has asked for: see `agreementMin`. Absent in comd 2.0.0.
+  public var target: Double?
   /// About how many more validation images would decide, if the result on them is the same; more
   /// labels, if it `restsOnLabels`. Absent if it is decided, or no number would do.
   public var moreImages: Int?
   /// Sentences about what the totals hide. With any, the outcome is not `goodEnough`.
   public var reservations: [String] = []
+  /// The classes and tags that the student significantly often misses or gives falsely; absent if
+  /// there is none. `reservations` names them, too.
+  public var weakClasses: [WeakClass]?
+  /// The choices, enum values and tags without a training image; absent if there is none.
+  public var untrainedClasses: [String]?
+  /// Absent if none was found.
+  public var gaps: [AgreementGap]?
   public var prompt: String
   public var agreement: Agreement
   /// By the teacher's class, or by the schema's field.
   public var classes: [Agreement] = []
   public var fields: [Agreement] = []
+  /// Absent unless the schema has a multi-label field.
+  public var tags: [Tag]?
   /// (teacher's class, student's class), in the order of `classes`.
   public var confusion: [[Int]] = []
   /// With more classes, `confusion` is empty: it would make a report of many megabytes.
@@ -177,9 +183,11 @@ extension Verdict {
   ///   - hasBaseline: whether there was a student before fine-tuning.
   ///   - students: see `Proportion`.
   ///   - leaks: sentences about why the validation set may not be new to the student.
+  ///   - target: see `agreementMin`.
   public init(
     _ task: ImageTask, _ answers: [EvaluatedImage], training: [String], hasBaseline: Bool = true,
-    students: Int? = nil, leaks: [String] = []
+    students: Int? = nil, leaks: [String] = [], gaps: [AgreementGap] = [],
+    target: Double = defaultTarget
   ) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
     let task = task.knowingWords(of: rows.compactMap(\.teacher))
@@ -201,7 +209,8 @@ extension Verdict {
         student: $0.student?.text ?? "", confidence: $0.student?.confidence ?? 0, label: $0.label)
     }.sorted { ($1.confidence, $0.image) < ($0.confidence, $1.image) }
     self.init(
-      prompt: task.prompt, agreement: agreement("all", rows),
+      target: target, gaps: gaps.isEmpty ? nil : gaps, prompt: task.prompt,
+      agreement: agreement("all", rows),
       disagreements: Array(different.prefix(Self.disagreementsMax)), trainingImages: training.count)
     let unmeasured = answers.count(where: \.isValidation) - rows.count
     unmeasuredImages = unmeasured > 0 ? unmeasured : nil
@@ -218,22 +227,32 @@ extension Verdict {
     self.agreement.student.students = students
     accuracy?.student.students = students
     let record = task.confidenceRecord(answers, students: students)
-    let threshold = record.threshold(for: Self.fallbackAgreement)
+    let threshold = record.threshold(for: assessedFallbackAgreement)
     fallbackShare = threshold.map(record.share)
-    let labeled = answers.compactMap { row in row.label.map { ($0, row.student?.text) } }
-    let taught = rows.map { ($0.teacher ?? "", $0.student?.text) }
-    let helped = zip(rows, taught).map { row, pair in
-      row.student?.confidence ?? 0 < threshold ?? 0 ? (pair.0, pair.0) : pair
+    let answerClasses = AnswerClasses(task)
+    tags = nilIfEmpty(answerClasses.measureTags(rows, training: training))
+    untrainedClasses = nilIfEmpty(answerClasses.absent(from: training))
+    weakClasses = nilIfEmpty(findWeakClasses(answerClasses, in: answers))
+    let withFallback = rows.map { row in
+      let isSent = row.student?.confidence ?? 0 < threshold ?? 0
+      return AnswerClasses.Pair(
+        expected: row.teacher ?? "", given: isSent ? row.teacher : row.student?.text)
     }
+    let seriousGaps = gaps.filter { $0.undermines(target: target) }
     decide(
-      doubts: leaks + (restsOnLabels ? [] : unansweredClasses),
-      missed: task.missedClasses(restsOnLabels ? labeled : taught),
-      isMissedWithFallback: !task.missedClasses(helped).isEmpty)
+      doubts: leaks + seriousGaps.map(\.sentence) + (restsOnLabels ? [] : unansweredClasses),
+      isWeakWithFallback: answerClasses.weakClasses(withFallback).contains {
+        $0.isSignificant(target: target)
+      })
   }
 }
 
+private func nilIfEmpty<Element>(_ elements: [Element]) -> [Element]? {
+  elements.isEmpty ? nil : elements
+}
+
 extension Verdict.Proportion {
-  fileprivate init(of rows: [EvaluatedImage], where holds: (EvaluatedImage) -> Bool) {
+  init(of rows: [EvaluatedImage], where holds: (EvaluatedImage) -> Bool) {
     self.init(
       count: rows.count(where: holds), total: rows.count,
       effective: effectiveCount(ofGroups: rows.map(\.image.group)))

@@ -45,9 +45,9 @@ struct ReviewSimulationTests {
     var sample = (0..<300).map { index in
       Verdict.Review.Image(
         teacher: "t\(index)", student: index < wins + losses ? "other" : "t\(index)",
-        isRight: index < wins ? (false, true) : index < wins + losses ? (true, false) : nil)
+        decision: index < wins ? .student : index < wins + losses ? .teacher : nil)
     }
-    if let undecidedAt { sample[undecidedAt].isRight = nil }
+    if let undecidedAt { sample[undecidedAt].decision = nil }
     return Verdict.Review(Self.task, sample)
   }
 

@@ -234,6 +234,45 @@ struct TaskSplitTests {
     #expect((split.validation.count, split.training.count) == (60, 180))
   }
 
+  @Test(
+    "is a fair sample of what is left after the validation images with errors were deleted",
+    arguments: [false, true])
+  func deleted(followsFirst: Bool) throws {
+    func isWrong(_ item: TaskSplit.Item) -> Bool { item.digest.words.0 % 5 == 0 }
+    var first = sampler(names(0..<2_000), requests: 800)
+    let before = try first.split { _ in false }
+    let deleted = Set(before.validation.filter(isWrong).map(\.name))
+    var next = sampler(names(0..<2_000).filter { !deleted.contains($0) }, requests: 800)
+    next.previous = followsFirst ? before : nil
+    let split = try next.split { _ in false }
+    #expect(Set(next.lost) == (followsFirst ? deleted : []))
+    #expect(split.validation.count == 200 && split.validation.count(where: isWrong) >= 22)
+    #expect(Set(split.validation).intersection(before.validation).count < 40)
+  }
+
+  @Test("of the next run draws a new validation set if images of the old one were overwritten")
+  func overwritten() throws {
+    var first = sampler(names(0..<400))
+    var before = try first.split { _ in false }
+    before.validation[0].digest = Digest(words: (999, 0, 0, 0))
+    var next = sampler(names(0..<400))
+    next.previous = before
+    let split = try next.split { _ in true }
+    #expect(next.lost == [before.validation[0].name] && split.validation.count == 100)
+    #expect(Set(split.validation).intersection(before.validation).count < 50)
+  }
+
+  @Test("uses the images of a preview, also if the folder has changed since", arguments: [0, 1])
+  func previewed(deleted: Int) throws {
+    var first = sampler(names(0..<5_000), requests: 100)
+    let before = try first.split { _ in false }
+    var next = sampler(names(deleted..<5_000), requests: 100)
+    next.previewed = Set(before.validation.prefix(20).map(\.name))
+    let split = try next.split { _ in false }
+    #expect(next.previewed.isSubset(of: (split.validation + split.training).map(\.name)))
+    #expect(split.requests == 100 && (split == before) == (deleted == 0))
+  }
+
   @Test("reports copies of an image that have different labels")
   func conflict() throws {
     var sampler = sampler(["a/1", "b/1", "c/1"])

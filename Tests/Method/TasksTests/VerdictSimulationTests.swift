@@ -112,6 +112,32 @@ struct VerdictSimulationTests {
     #expect(found >= World.draws * 9 / 10)
   }
 
+  @Test("calls a student just below another target good enough as rarely", arguments: [0.7, 0.97])
+  func target(target: Double) {
+    let world = World(kind: .balanced, images: 200)
+    let found = world.count("good enough just below \(target)", agreement: target - 0.001) {
+      rows, _ in Verdict(task, rows, training: ["a"], target: target).outcome == .goodEnough
+    }
+    #expect(found <= World.draws / 20)
+  }
+
+  @Test(
+    "rarely accepts a student that finds a fifth of a rare tag, or rejects one that finds 90 %",
+    arguments: [(0.2, 0...10), (0.9, 90...100)])
+  func rareTag(recall: Double, accepted: ClosedRange<Int>) throws {
+    let world = try TagWorld()
+    var random = SeededRandom(seed: 1)
+    let found = (0..<100).count { _ in
+      let rows = (0..<200).map { number in
+        let hasTag = random.unit() < 0.04
+        return world.row(number, teacher: hasTag, student: hasTag && random.unit() < recall)
+      }
+      return world.verdict(rows).outcome == .goodEnough
+    }
+    print("simulation: a rare tag with a recall of \(recall): good enough in \(found) of 100")
+    #expect(accepted.contains(found))
+  }
+
   @Test("misses the fallback's agreement in at most 10 % of draws", arguments: World.all)
   func fallback(world: World) {
     // Twenty images cannot show 95 %.

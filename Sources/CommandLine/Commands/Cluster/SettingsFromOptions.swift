@@ -30,6 +30,12 @@ struct SettingsFromOptions: ParsableArguments {
   var labels: [String] = []
   @Option(
     help: ArgumentHelp(
+      "The agreement with the teacher at which the verdict is `good-enough` (default: "
+        + "\(Verdict.defaultTarget)). To change it afterwards, rerun the command with another.",
+      valueName: "fraction"))
+  var target: Double?
+  @Option(
+    help: ArgumentHelp(
       "The most requests that the teacher gets in the whole run, with previews and retries "
         + "(with --prompt, default: "
         + "\(TaskSettings.defaultMaxTeacherRequests); for `comd label`, no limit).",
@@ -101,6 +107,9 @@ struct SettingsFromOptions: ParsableArguments {
     if let learningRate, !(learningRate > 0 && learningRate <= 1) {
       throw ValidationError("--learning-rate must be above 0 and at most 1, such as 1e-4.")
     }
+    if let target, !Verdict.targetRange.contains(target) {
+      throw ValidationError("--target takes a fraction from 0.01 to 0.999, such as 0.95.")
+    }
     try require("--validation-size", validationSize, in: 1...100_000)
   }
 
@@ -118,6 +127,7 @@ struct SettingsFromOptions: ParsableArguments {
     (options.instructions, options.instructionsPerImage) = (instructions, instructionsPerImage)
     (options.finetunesEncoder, options.seed) = (finetuneEncoder, seed)
     options.imageOptions = asked.imageOptions
+    options.target = target
     return options
   }
 }

@@ -77,6 +77,9 @@ struct Label: AsyncParsableCommand {
     guard TaskSettings.agreementRange.contains(agreement) else {
       throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
     }
+    guard task.target == nil else {
+      throw ValidationError("--target is for the verdict of `comd run`; here, pass --agreement.")
+    }
     _ = try recallTargets
     try require("--workers", workers, in: 1...256)
     try requireFile("--cluster", cluster)

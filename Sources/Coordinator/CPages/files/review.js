@@ -42,7 +42,8 @@ function turnTo(next) {
 const actions = {
   1: () => decide([true, false]),
   2: () => decide([false, true]),
-  b: () => decide([true, true]),
+  b: () => page.allowsBoth && decide([true, true]),
+  t: () => isDeciding() && send("decide", { id: page.item.id, cannotTell: true }),
   n: () => { isTyping = Boolean(isDeciding()); render() },
   u: () => { showsResult = false; send("undo", {}) },
   r: () => { showsResult = true; render() },
@@ -83,8 +84,8 @@ function question({ id, answers: [first, second] }) {
   return [
     h("div.image", { key: id, made }),
     h("div.pair", button("1", answerText(first, second)), button("2", answerText(second, first))),
-    h("div.buttons", button("b", "Both, or can't tell"), button("n", "Neither"),
-      button("u", "Undo"), button("r", "Result")),
+    h("div.buttons", page.allowsBoth && button("b", "Both are right"), button("n", "Neither"),
+      button("t", "Can't tell"), button("u", "Undo"), button("r", "Result")),
     isTyping && correction(),
   ]
 }
