@@ -266,7 +266,7 @@ extension Verdict {
   }
 
   /// Puts this verdict into a student's existing model card, and keeps what the user has added.
-  func updateModelCard(at path: String) throws {
+  package func updateModelCard(at path: String) throws {
     let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType
     guard type == .typeRegular, let text = try? String(contentsOfFile: path, encoding: .utf8)
     else { return }

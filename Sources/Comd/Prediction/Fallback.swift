@@ -114,7 +114,7 @@ actor FallbackTeacher {
     } else if stored.earlierImages > 0 {
       reporter.info("the audit continues after \(stored.earlierImages) images of earlier calls")
     }
-    (self.stored, options, self.connect, self.reporter) = (audit, fallback, connect, reporter)
+    (self.stored, options, self.connect, self.reporter) = (stored, fallback, connect, reporter)
   }
 
   /// The teacher's prediction if it gets the image and answers; otherwise the student's, which is

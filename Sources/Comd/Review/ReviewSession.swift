@@ -174,13 +174,7 @@ package actor ReviewSession {
     try store.setValue(RunStore.reviewFact, review)
     try report.updateUsage(from: store)
     try report.save(in: folder)
-    let file = folder + "/student/README.md"
-    if let line = report.verdict?.modelCardLine,
-      let text = try? String(contentsOfFile: file, encoding: .utf8)
-    {
-      let edited = text.replacing(/^Verdict: \*\*.*/.anchorsMatchLineEndings(), with: line)
-      try write(Data(edited.utf8), toFile: file)
-    }
+    try report.verdict?.updateModelCard(at: folder + "/student/README.md")
     isPublished = true
   }
 
