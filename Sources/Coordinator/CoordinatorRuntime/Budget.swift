@@ -77,7 +77,7 @@ package struct Budget: Sendable {
     options.refused = try ledger.refusals(of: server)
     // If that fails, so does counting the next request.
     options.onRefusal = { [ledger] in try? ledger.keep(refusal: $0, of: server) }
-    let modelFact = "reported_model_" + server.hex
+    let modelFact = Ledger.reportedModelPrefix + server.hex
     options.requiresOneModel = ProcessInfo.processInfo.environment["COMD_ALLOW_MODEL_CHANGE"] != "1"
     options.reportedModel = try ledger.fact(modelFact)
     options.onReportedModel = { [ledger] in try? ledger.setFact(modelFact, $0) }

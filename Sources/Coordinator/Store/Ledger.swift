@@ -154,6 +154,9 @@ public struct Ledger: Sendable {
     }
   }
 
+  /// The start of the facts that say which model each server has named in its replies.
+  public static let reportedModelPrefix = "reported_model_"
+
   /// A text that commands keep with the answers. In a run, these are the run's facts.
   public func fact(_ key: String) throws(StoreError) -> String? { try read { try $0.fact(key) } }
 

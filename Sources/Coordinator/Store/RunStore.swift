@@ -175,6 +175,10 @@ public final class RunStore: Sendable {
           }
           try db.setFact(kernelSetFact, theirs)
         }
+        // New answers have to come from the same models as the imported ones.
+        try db.run(
+          "INSERT OR IGNORE INTO facts SELECT key, value FROM other.facts WHERE key GLOB ?",
+          [Ledger.reportedModelPrefix + "*"])
         return try db.run(
           """
           INSERT OR IGNORE INTO results (address, at, \(resultColumns))

@@ -223,8 +223,11 @@ struct ResultTests {
     try first.commit([.jobsCreated([a, b])])
     try first.commit(done(a))
     #expect(try first.ledger.results(for: [a.address, b.address]) == [a.address: answer(a)])
+    let modelFact = Ledger.reportedModelPrefix + "server"
+    try first.setFact(modelFact, "large")
     let second = try RunStore(folder: new)
     #expect(try second.importResults(from: old) == 1)
+    #expect(try second.fact(modelFact) == "large", "another model's answers are not mixed in")
     #expect(try second.importResults(from: old) == 0)
     #expect(try second.ledger.results(for: [a.address])[a.address] == answer(a))
     try second.commit([.jobsCreated([a]), .reused(a.id, address: a.address)])
