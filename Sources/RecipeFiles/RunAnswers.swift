@@ -88,6 +88,7 @@ extension TaskResults {
         wasAsked: true)
       if isIndependent { answers.validation.append(own) } else { answers.evaluated.append(own) }
     }
+    answers.evaluated += (plan.unusedLabels ?? []).map { image($0, teacher: nil, wasAsked: false) }
     return answers
   }
 }

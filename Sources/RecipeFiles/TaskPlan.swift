@@ -18,6 +18,8 @@ struct TaskPlan: Codable, Sendable {
   var earlierStudents: Int?
   /// See `TaskSampler.neighbored(in:)`.
   var neighbored: [Digest]?
+  /// See `TaskSampler.unusedLabels(beside:)`. `comd label` still writes these labels.
+  var unusedLabels: [TaskSplit.Item]?
 
   /// The facts with the plan of this run, and of the run that it follows.
   static let fact = "task"
@@ -25,6 +27,7 @@ struct TaskPlan: Codable, Sendable {
 
   private enum CodingKeys: String, CodingKey {
     case split, appearance, leaks, neighbored
+    case unusedLabels = "unused_labels"
     case earlierStudents = "earlier_students"
     case priorImages = "prior_images"
     case teacherSpeed = "teacher_speed"

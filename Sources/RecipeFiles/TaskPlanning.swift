@@ -180,7 +180,8 @@ extension Preparation {
       imageSide: sides.sorted().dropLast(sides.count / 10).last,
       appearance: sampler.appearance, leaks: leaks,
       earlierStudents: isKept ? previous?.earlierStudents : nil,
-      neighbored: task.grouping == .auto ? sampler.neighbored(in: split) : nil)
+      neighbored: task.grouping == .auto ? sampler.neighbored(in: split) : nil,
+      unusedLabels: sampler.unusedLabels(beside: split))
   }
 
   private typealias SampledImage = (content: TaskSampler.Content, side: Int)

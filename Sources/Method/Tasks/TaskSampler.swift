@@ -361,6 +361,20 @@ extension TaskSampler {
   /// That takes a second or two for the largest default validation set.
   private static let neighborsMax = 2_000
 
+  /// The images with a human label that a split neither trains nor evaluates on, because they are
+  /// related to its validation images.
+  ///
+  /// - Parameter split: as `split(isAnswered:)` has returned it.
+  public func unusedLabels(beside split: TaskSplit) -> [TaskSplit.Item] {
+    var used = Set((split.evaluation + split.training).map(\.digest))
+    return labels.keys.sorted().compactMap { name in
+      guard let digest = content(name)?.digest, let label = labelOf[digest], label.isHuman,
+        used.insert(digest).inserted
+      else { return nil }
+      return TaskSplit.Item(name: name, digest: digest, label: label)
+    }
+  }
+
   /// The validation images that look like a training image, although they are not in its group.
   ///
   /// - Parameter split: as `split(isAnswered:)` has returned it.

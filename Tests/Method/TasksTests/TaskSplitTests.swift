@@ -32,6 +32,17 @@ struct TaskSplitTests {
   private func names(_ range: Range<Int>) -> [String] { range.map { "\($0)" } }
   private func human(_ text: String) -> TaskSplit.Label { .init(text: text, isHuman: true) }
 
+  @Test("accounts for every human label, also on near-duplicates of validation images")
+  func unusedLabels() throws {
+    let all = names(0..<100) + names(0..<100).map { $0 + "~" }
+    var sampler = sampler(all)
+    sampler.labels = Dictionary(uniqueKeysWithValues: all.map { ($0, human("a")) })
+    let split = try sampler.split { _ in false }
+    let unused = sampler.unusedLabels(beside: split)
+    #expect(!unused.isEmpty && unused.allSatisfy { $0.label == human("a") })
+    #expect((split.evaluation + split.training + unused).map(\.name).sorted() == all.sorted())
+  }
+
   @Test("stays within the limit on requests, and reads no more of a large folder than it uses")
   func limit() throws {
     var read = 0
