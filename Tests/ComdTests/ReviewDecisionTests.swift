@@ -75,13 +75,13 @@ struct ReviewDecisionTests {
     arguments: [nil, Grouping.folder])
   func independent(grouping: Grouping?) async throws {
     let folder = try TemporaryFolder()
-    for (scene, name) in ["a/trained", "a/sibling", "b/new"].enumerated() {
+    for (scene, name) in ["a/trained", "a/also", "a/sibling", "b/new"].enumerated() {
       try write(scene: scene, as: name, in: folder)
     }
     try write(scene: 0, as: "c/mirrored", mirrored: true, in: folder)
     let events = Mutex(0)
     let candidates = ReviewCandidates(
-      run: run(in: folder.path, training: ["a/trained"], grouping: grouping), drawn: [],
+      run: run(in: folder.path, training: ["a/trained", "a/also"], grouping: grouping), drawn: [],
       reporter: Reporter { _ in events.withLock { $0 += 1 } })
     let names = try await candidates.choose(10).map(\.name).sorted()
     #expect(names == (grouping == nil ? ["a/sibling", "b/new"] : ["b/new"]))

@@ -30,7 +30,11 @@ actor BackgroundTasks {
   private var fileDigests: FileDigestCache { preparation.fileDigests }
   private var log: Logger { preparation.log }
   /// If not, its endpoint is not tested, and need not be up.
-  private var asksTeacher: Bool { preparation.settings.task?.maxTeacherRequests != 0 }
+  private var asksTeacher: Bool {
+    get throws {
+      try store.phase() != .finished && preparation.settings.task?.maxTeacherRequests != 0
+    }
+  }
 
   init(preparation: Preparation, services: ModelServices, loop: ClusterLoop) {
     (self.preparation, self.services, self.loop) = (preparation, services, loop)
@@ -40,7 +44,7 @@ actor BackgroundTasks {
   private func prepare() async throws -> (PreparedRun, RequestHandler, ReportWriter) {
     let (cluster, prepared) = (preparation.settings, try preparation.read())
     let image = prepared.first?.plan.images.first ?? prepared.pool.lazy.flatMap(\.images).first
-    if let image, self.report == nil, asksTeacher {
+    if let image, self.report == nil, try asksTeacher {
       try await services.check(showing: image)
     }
     let report = ReportWriter(
@@ -63,7 +67,7 @@ actor BackgroundTasks {
   func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
     let cluster = preparation.settings
     let wasFinished = try store.phase() == .finished
-    if asksTeacher { try await services.check(cluster, log) }
+    if try asksTeacher { try await services.check(cluster, log) }
     var (prepared, inputs, report) = try await prepare()
     for await request in requests {
       switch request {

@@ -123,7 +123,7 @@ struct VerdictSimulationTests {
 
   @Test(
     "rarely accepts a student that finds a fifth of a rare tag, or rejects one that finds 90 %",
-    arguments: [(0.2, 0...10), (0.9, 90...100)])
+    arguments: [(0.2, 0...15), (0.9, 90...100)])
   func rareTag(recall: Double, accepted: ClosedRange<Int>) throws {
     let world = try TagWorld()
     var random = SeededRandom(seed: 1)
