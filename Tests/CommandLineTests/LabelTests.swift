@@ -196,6 +196,12 @@ struct LabelTests {
     _ = try await label()
     #expect(try trial.summary("a.run").certificates[0].unanswered == 0)
 
+    let path = trial.folder.path("a.run/label/teacher.jsonl")
+    let task = try #require(try TaskCard.read(inModel: trial.folder.path("a.run/student"))).task
+    #expect(throws: ComdError.self) {
+      try TeacherReplyFile(path, task: task, teacher: nil, Reporter { _ in })
+    }
+
     try trial.folder.write("labels.csv", "image,label\n\(name),no\n")
     #expect(try await label(status: 1).contains("other labels"))
   }

@@ -13,6 +13,9 @@ package struct LabelSummary: Codable, Sendable {
     var agreed = 0
   }
 
+  /// Of the earlier ones, the text has only those that miss their targets.
+  private static let latestCertificates = 10
+
   /// One for the images of the first call, and one for those that each later call found new.
   package var certificates: [Certificate]
   /// The images by who has answered them.
@@ -68,7 +71,13 @@ package struct LabelSummary: Codable, Sendable {
       "\(out) has answers for \(grouped(images)) images: \(counts.joined(separator: ", "))."
     ]
     lines += caveats
-    for (index, certificate) in certificates.enumerated().suffix(10) {
+    let shown = certificates.enumerated().filter { index, certificate in
+      !certificate.isMet || index >= certificates.count - Self.latestCertificates
+    }
+    if shown.count < certificates.count {
+      lines.append("\(certificates.count - shown.count) earlier certificates reach their targets.")
+    }
+    for (index, certificate) in shown {
       let which = certificates.count == 1 ? "" : index == 0 ? "first " : "added "
       lines.append(certificate.sentence(about: "the \(grouped(certificate.images)) \(which)images"))
     }

@@ -90,7 +90,8 @@ package struct Labeling: Sendable {
     else { throw ComdError.failed("\(run.folder) has no student; rerun the command") }
     let review = try ReviewState(run: run.folder)
     let lines = try StudentLines(file("student.jsonl"), isDocument: task.schema != nil)
-    let replies = try TeacherReplyFile(file("teacher.jsonl"), task: task)
+    let replies = try TeacherReplyFile(
+      file("teacher.jsonl"), task: task, teacher: store.ledger.pinnedTeacher(), run.reporter)
     let answers = KnownAnswers(runAnswers, review, replies: replies.replies)
     let budget = Budget(run.settings, store: store)
 
@@ -164,7 +165,9 @@ package struct Labeling: Sendable {
     do {
       return try CertificationHistory(decoding: Data(contentsOf: URL(filePath: path)))
     } catch {
-      throw ComdError.failed("\(path) is damaged; delete it to draw a new random sample")
+      throw ComdError.failed(
+        "\(path) is damaged. Delete it to draw a new random sample, whose certificates have a risk "
+          + "of their own, like those of a new run")
     }
   }
 

@@ -154,13 +154,13 @@ struct Certifier: Sendable {
     let answer = folder.answer(about: member.index)
     isSeen[position] = true
     for (index, claim) in sample.claims.enumerated() {
-      let isHit = reply.map { isError(answer, $0, recallClass: claim.recallClass) } ?? false
+      let outcome = outcome(of: answer, expected: reply?.text, recallClass: claim.recallClass)
       if isDrawn {
         let score = folder.errorScore(of: member.index, recallClass: claim.recallClass)
-        sample.claims[index].count.addDraw(isHit: isHit, bet: claim.bet)
+        sample.claims[index].count.addDraw(outcome, bet: claim.bet)
         sample.claims[index].drawnScores.append(score)
       } else {
-        sample.claims[index].count.remove(images: 1, knownHits: isHit ? 1 : 0)
+        sample.claims[index].count.remove(images: 1, knownHits: outcome == .hit ? 1 : 0)
       }
     }
     guard isDrawn else { return }
@@ -168,11 +168,15 @@ struct Certifier: Sendable {
     if reply == .unanswered { sample.unansweredDraws.append(member.id) }
   }
 
-  /// An image without an answer is an error of every kind, because it might be one.
-  private func isError(_ answer: String?, _ reply: TeacherReply, recallClass: String?) -> Bool {
-    guard let expected = reply.text else { return true }
-    if let recallClass, expected != recallClass { return false }
-    return answer.map { !task.agree(expected, $0) } ?? true
+  /// Whether the student's answer is an error of a claim. Without the teacher's answer, that is
+  /// unknown: a refusal may be due to a passing fault, and the image may get an answer later.
+  private func outcome(of answer: String?, expected: String?, recallClass: String?)
+    -> CountBound.Outcome
+  {
+    guard let expected else { return .unknown }
+    if let recallClass, expected != recallClass { return .noHit }
+    guard let answer else { return .hit }
+    return task.agree(expected, answer) ? .noHit : .hit
   }
 
   /// Begins a new sample if the teacher now answers images that it had refused. Those refusals

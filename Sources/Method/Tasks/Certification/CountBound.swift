@@ -13,6 +13,14 @@ import Foundation
 /// - Source: Waudby-Smith & Ramdas 2024, "Estimating means of bounded random variables by betting",
 ///   section 5; for cascades, Zeighami et al. 2025, arXiv 2509.02896.
 struct CountBound: Codable, Equatable, Sendable {
+  /// What is known about an image that has been looked at.
+  enum Outcome {
+    case hit
+    case noHit
+    /// It loses the bet like a hit, but is not counted as one that was found. Both raise the bound.
+    case unknown
+  }
+
   struct Draw: Codable, Equatable, Sendable {
     /// `CountBound.unseen` and `CountBound.found` before the draw.
     var unseen: Int
@@ -32,9 +40,9 @@ struct CountBound: Codable, Equatable, Sendable {
   /// Takes out an image that was drawn uniformly from the unseen ones.
   ///
   /// - Parameter bet: above 0 and below 1, and fixed before the image was known.
-  mutating func addDraw(isHit: Bool, bet: Double) {
-    draws.append(Draw(unseen: unseen, found: found, bet: bet, isHit: isHit))
-    remove(images: 1, knownHits: isHit ? 1 : 0)
+  mutating func addDraw(_ outcome: Outcome, bet: Double) {
+    draws.append(Draw(unseen: unseen, found: found, bet: bet, isHit: outcome != .noHit))
+    remove(images: 1, knownHits: outcome == .hit ? 1 : 0)
   }
 
   /// Takes out images that were not drawn.

@@ -104,6 +104,22 @@ private let scenarios = [
     }
     try await run.label()
   },
+  LabelingScenario("the teacher refuses for a while, and those images are sent again") { run in
+    run.addCalibrated(2_000, shape: 1e6, hidden: 0.12)
+    run.add(400)
+    try await run.label(0.8, limit: 150)
+    let healthy = run.files
+    let unseen = (2_000..<2_400).filter { run.answers.teacher[healthy[$0].content] == nil }
+    for index in unseen.prefix(200) {
+      // These are chosen, although the target has been reached.
+      run.answers.incomplete.insert(healthy[index].content)
+      run.files[index].teacher = nil
+    }
+    try await run.label(0.5)
+    run.files = healthy
+    run.answers.teacher = run.answers.teacher.filter { $0.value != .unanswered }
+    try await run.label(0.5)
+  },
   LabelingScenario("every call is killed early, and the errors so far are deleted") { run in
     run.addCalibrated(2_000, shape: 1e6, hidden: 0.12)
     for _ in 0..<12 {
