@@ -120,6 +120,24 @@ final class ThermalImageTests: Sendable {
     #expect(next.settings.task?.pixelMapping == mapping)
   }
 
+  @Test("stops a rerun of label if the added images are blank, although they are a minority")
+  func blankBatch() async throws {
+    func label() async throws {
+      let labeling = try Labeling(
+        options, agreement: 0.8, recall: [:], folder: folder.path("run"), resultsFrom: nil,
+        out: folder.path("labels.jsonl"), Reporter(note))
+      if !labeling.hasStudent { _ = try await labeling.run.start(threads: 1) }
+      _ = try await labeling.label(on: .thisProcess, threads: 1)
+    }
+    try writePhotos(60)
+    try await label()
+    let requests = server.requests.count
+    for number in 0..<10 { try write("photos/frozen-\(number).tif", lowest: 1_000, seed: number) }
+    let error = await #expect(throws: ComdError.self) { try await label() }
+    #expect(error.map { "\($0)" }?.contains("10 of 10 sampled images") == true)
+    #expect(server.requests.count == requests)
+  }
+
   @Test("gives the rule that the user has chosen to local models, and saves the option")
   func localModels() throws {
     try writePhotos(20)

@@ -23,11 +23,9 @@ extension ClusterSettings {
       if isNew { warnOfUnsuitableImages(reporter) }
       return
     }
-    // `comd label` also answers the images that have been added since its run.
-    let takesNewImages = isNew || task.agreement != nil
-    let sample = takesNewImages ? FolderSample(of: data.images) : nil
+    let sample = isNew ? FolderSample(of: data.images) : nil
     let mapping: PixelMapping
-    if isNew, let sample {
+    if let sample {
       mapping = try choosePixelMapping(for: task, on: sample, after: earlier, reporter)
       try store.setPixelMapping(mapping)
     } else {

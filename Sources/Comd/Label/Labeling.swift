@@ -80,6 +80,9 @@ package struct Labeling: Sendable {
     var plan = try PredictionPlan(student: student, options: options, fallback: nil, run.reporter)
     plan.keepsInvalid = true
     plan.deletedImages = .removeLines
+    // Images that were added since the last call get their own certificate, so they are checked by
+    // themselves.
+    plan.refusesBlankImages = run.settings.task?.imageOptions.allowsBlankImages != true
     let skipped = try await plan.predict(folder: images, to: file("student.jsonl"), on: placement)
 
     let store = try RunStore(folder: run.folder)

@@ -56,8 +56,9 @@ package struct PredictionPlan: Sendable {
   private let prompt: TaskPrompt
   private let calibrates: Bool
   private let pixelMapping: PixelMapping
-  /// Whether an endpoint may be paid for the images, and the user has not allowed blank ones.
-  private let refusesBlankImages: Bool
+  /// Whether it is an error if most of the images without a line are blank. By default it is, if an
+  /// endpoint may be paid for them and the user has not allowed them.
+  var refusesBlankImages: Bool
   private let compute: Compute
   private let fallback: (options: Fallback, teacher: FallbackTeacher)?
   private let reporter: Reporter
