@@ -110,7 +110,7 @@ struct TeacherIdentityTests {
     #expect(listed?.description.contains("small is not the teacher of this run (large)") == true)
     #expect(billed() == afterLabeling)
     let replied = await #expect(throws: (any Error).self) {
-      try await review(Teacher(server.url, servedModel: "large"), until: "no more images")
+      try await review(Teacher(moved.url, servedModel: "large"), until: "no more images")
     }
     #expect("\(String(describing: replied))".contains("now answers with the model"))
     try connectFallback(Teacher(server.url, servedModel: "large"))

@@ -77,7 +77,8 @@ package struct Budget: Sendable {
     options.refused = try ledger.refusals(of: server)
     // If that fails, so does counting the next request.
     options.onRefusal = { [ledger] in try? ledger.keep(refusal: $0, of: server) }
-    let modelFact = Ledger.reportedModelPrefix + server.hex
+    // Not by server: the ledger mixes the answers of all URLs that have this model's name.
+    let modelFact = Ledger.reportedModelPrefix + endpoint.digest.hex
     options.requiresOneModel = ProcessInfo.processInfo.environment["COMD_ALLOW_MODEL_CHANGE"] != "1"
     options.reportedModel = try ledger.fact(modelFact)
     options.onReportedModel = { [ledger] in try? ledger.setFact(modelFact, $0) }

@@ -154,7 +154,7 @@ public struct Ledger: Sendable {
     }
   }
 
-  /// The start of the facts that say which model each server has named in its replies.
+  /// The start of the facts that say which model the replies of each endpoint have named.
   public static let reportedModelPrefix = "reported_model_"
 
   /// A text that commands keep with the answers. In a run, these are the run's facts.

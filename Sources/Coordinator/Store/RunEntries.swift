@@ -8,16 +8,20 @@ import Foundation
 /// top-level name has to be added here; everything below a listed folder is covered.
 enum RunEntries {
   /// What the coordinator writes, besides `run.sqlite`.
-  static let results = [
+  private static let results = [
     "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json", "report.html",
     "dashboard.json", "student", "students", "tensorboard", "coordinator.log", "coordinator.log.1",
   ]
 
   /// What belongs to running processes.
-  static let transient = [
+  private static let transient = [
     "run.sqlite-wal", "run.sqlite-shm", CopyLock.name, "coordinator.json", "pids.json", "workers",
     "student.new",
   ]
+
+  /// What must not exist when a run is created. It would overwrite these, or take another run's
+  /// answers and review for its own.
+  static let reserved = results + transient + ["label", "review.json"]
 
   /// Patterns for what is created before the run, by `comd init` or from its options, or after it,
   /// by `comd label` and `comd review`.

@@ -30,7 +30,7 @@ public final class RunStore: Sendable {
     let path = folder + "/run.sqlite"
     try Self.checkFolder(folder)
     try naming(folder) {
-      try claim(folder, marker: "run.sqlite", names: RunEntries.results + RunEntries.transient)
+      try claim(folder, marker: "run.sqlite", names: RunEntries.reserved)
     }
     let lock = try holding(folder)
     writer = Mutex(try openForWriting(path, folder: folder))

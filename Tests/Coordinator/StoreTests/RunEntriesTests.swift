@@ -65,6 +65,16 @@ struct RunEntriesTests {
     #expect(throws: StoreError.self) { try RunStore.checkFolder(run) }
   }
 
+  @Test(
+    "does not become a new run while it has the answers or the review of another",
+    arguments: [("label/teacher.jsonl", "label"), ("review.json", "review.json")])
+  func leftovers(file: String, entry: String) throws {
+    try folder.write("old/" + file, "{}")
+    #expect(throws: StoreError.blob(.taken(path: folder.path("old/" + entry)))) {
+      try RunStore(folder: folder.path("old"))
+    }
+  }
+
   @Test("does not get a private file copied into its student as a blob")
   func linkedBlob() throws {
     let secret = try folder.write("secret", "secret")
