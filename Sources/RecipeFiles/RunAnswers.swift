@@ -37,6 +37,12 @@ package struct RunAnswers: Codable, Sendable {
   package var training: [Image]
   /// The run's `--group-by`; absent in runs of comd 2.0.0.
   package var grouping: Grouping?
+  /// See `TaskSplit.hasSelectedImages`; absent in runs of comd 2.0.0.
+  package var hasSelectedImages: Bool?
+  /// The images that reviews of earlier runs have drawn, and those that a continued student was
+  /// trained on. A review draws none of them: of an earlier sample, the disagreements have become
+  /// labels, so only the agreements would be left.
+  package var seenBefore: [Image]?
 
   package var all: [Image] { validation + evaluated + training }
 
@@ -77,6 +83,8 @@ extension TaskResults {
       folder: settings.data.images, seed: settings.method.seed, validation: [], evaluated: [],
       training: training)
     answers.grouping = task.grouping
+    answers.hasSelectedImages = try store.split(of: plan).hasSelectedImages ?? false
+    answers.seenBefore = plan.seenBefore
     var groups = Set<Int>()
     for (item, row) in try evaluatedImages().enumerated() {
       let isIndependent =

@@ -36,6 +36,11 @@ struct TaskIO: RecipeIO {
     plan.split = try other.split(of: plan)
     plan.earlierStudents =
       try min(1_000, max(0, plan.earlierStudents ?? 0)) + other.measuredStudents()
+    struct Review: Decodable { var drawn: [RunAnswers.Image] }
+    let review = FileManager.default.contents(atPath: earlier + "/review.json")
+      .flatMap { try? JSONDecoder().decode(Review.self, from: $0) }
+    let drawn = (review?.drawn ?? []).map { RunAnswers.Image(name: $0.name, digest: $0.digest) }
+    plan.seenBefore = (plan.seenBefore ?? []) + drawn
     plan.teacherSpeed = report?.verdict?.teacher
     try store.setLargeValue(TaskPlan.previousFact, plan)
     let probed: ProbingOutcome? = try other.value(

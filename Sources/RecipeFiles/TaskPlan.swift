@@ -18,6 +18,8 @@ struct TaskPlan: Codable, Sendable {
   var earlierStudents: Int?
   /// See `TaskSampler.neighbored(in:)`.
   var neighbored: [Digest]?
+  /// See `RunAnswers.seenBefore`.
+  var seenBefore: [RunAnswers.Image]?
   /// See `TaskSampler.unusedLabels(beside:)`. `comd label` still writes these labels.
   var unusedLabels: [TaskSplit.Item]?
 
@@ -28,6 +30,7 @@ struct TaskPlan: Codable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case split, appearance, leaks, neighbored
     case unusedLabels = "unused_labels"
+    case seenBefore = "seen_before"
     case earlierStudents = "earlier_students"
     case priorImages = "prior_images"
     case teacherSpeed = "teacher_speed"

@@ -24,9 +24,36 @@ extension Preparation {
     return splits
   }
 
+  /// Sentences about why earlier runs may make this validation set too easy.
+  ///
+  /// - Parameter origins: from `splitsOfStudent()`.
+  func inheritedLeaks(of split: TaskSplit, origins: [TaskSplit], _ task: TaskSettings) -> [String] {
+    var reasons: [String] = []
+    if let before = split.imagesAtDraw, split.isOutgrown(by: split.images) {
+      reasons.append(
+        "the validation set was drawn when the folder had \(before) of its \(split.images) images. "
+          + "For a new one, use `comd run` with a higher --max-teacher-requests.")
+    }
+    if origins.contains(where: { reusesSurvivors(of: $0, in: split, of: task) }) {
+      reasons.append(
+        "the student comes from a run of which validation images were deleted, and is measured "
+          + "on the remaining ones. Start from the original student.")
+    }
+    let digests = Set(split.validation.map(\.digest))
+    let selecting = origins.filter { $0.hasSelectedImages == true }
+    if selecting.contains(where: { !digests.isSubset(of: $0.validation.map(\.digest)) }) {
+      reasons.append(
+        "the student has been trained on the difficult images, and is measured on those that "
+          + "were left. Start from the original student.")
+    }
+    return reasons.map { "The result may be optimistic: " + $0 }
+  }
+
   /// Whether a split validates on what is left of the validation set of the student's own run. A
   /// new random order does not prevent that, because the others may all have been trained on.
-  func reusesSurvivors(of origin: TaskSplit, in split: TaskSplit, of task: TaskSettings) -> Bool {
+  private func reusesSurvivors(of origin: TaskSplit, in split: TaskSplit, of task: TaskSettings)
+    -> Bool
+  {
     let digests = Set(split.validation.map(\.digest))
     let absent = origin.validation.filter { !digests.contains($0.digest) }
     let images = imageFolder(of: task)

@@ -123,6 +123,12 @@ extension Preparation {
     // If the folder has changed since a preview, its images are no longer first in the order.
     let planned = try store.taskPlan().map { $0.split.evaluation + $0.split.training } ?? []
     sampler.previewed = try Set(planned.filter { try isInLedger($0.digest) }.map(\.name))
+    if let earlier = previous?.split, earlier.isOutgrown(by: names.count), task.agreement == nil,
+      2 * (settings.data.validationSize ?? earlier.validation.count) <= limit
+    {
+      sampler.mayKeepValidation = false
+      log.warning("the folder has grown since the earlier run, so a new validation set is drawn")
+    }
     let origins = try splitsOfStudent()
     sampler.trainedBefore = Set((origins ?? []).flatMap(\.training).map(\.digest))
     (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
@@ -152,17 +158,12 @@ extension Preparation {
         label; for example, \(name) is a copy of \(other)
         """)
     }
-    var leaks: [String] = []
+    var leaks = inheritedLeaks(of: split, origins: origins ?? [], task)
     if sampler.lookalikes > 0 {
       leaks.append(
         "The result may be optimistic: \(sampler.lookalikes) validation images look like most "
           + "others. If they are frames of a few sources, use --group-by folder; if they are "
           + "independent, as forms are, --group-by none.")
-    }
-    if origins?.contains(where: { reusesSurvivors(of: $0, in: split, of: task) }) == true {
-      leaks.append(
-        "The result may be optimistic: the student comes from a run of which validation images "
-          + "were deleted, and is measured on the remaining ones. Start from the original student.")
     }
     if origins == nil {
       leaks.append(
@@ -175,12 +176,16 @@ extension Preparation {
     try check(split, of: task, after: previous?.split)
     let isSameTeacher = try known.contains(where: isAnswered)
     let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
+    let trainedBefore = (origins ?? []).flatMap(\.training).map {
+      RunAnswers.Image(name: $0.name, digest: $0.digest)
+    }
     return TaskPlan(
       split: split, priorImages: priorImages, teacherSpeed: teacherSpeed,
       imageSide: sides.sorted().dropLast(sides.count / 10).last,
       appearance: sampler.appearance, leaks: leaks,
       earlierStudents: isKept ? previous?.earlierStudents : nil,
       neighbored: task.grouping == .auto ? sampler.neighbored(in: split) : nil,
+      seenBefore: (previous?.seenBefore ?? []) + trainedBefore,
       unusedLabels: sampler.unusedLabels(beside: split))
   }
 

@@ -96,6 +96,14 @@ struct ReviewDecisionTests {
       run: run(in: folder.path, training: ["0.png"]), drawn: [], reporter: Reporter { _ in })
     let first = try await candidates.choose(20).map(\.name)
     #expect(try await candidates.choose(20).map(\.name) == first && first.count == 20)
+    var next = run(in: folder.path, training: ["0.png", first[0]])
+    func repeated(in run: RunAnswers) async throws -> Int {
+      let later = ReviewCandidates(run: run, drawn: [], reporter: Reporter { _ in })
+      return try await later.choose(20).count { first.contains($0.name) }
+    }
+    #expect(try await repeated(in: next) < 12)
+    next.seenBefore = first.map { image($0) }
+    #expect(try await repeated(in: next) == 0)
     try FileManager.default.removeItem(atPath: folder.path(first[0]))
     #expect(try await candidates.choose(20).count { first.contains($0.name) } < 12)
   }

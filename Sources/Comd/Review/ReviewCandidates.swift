@@ -24,12 +24,13 @@ struct ReviewCandidates: Sendable {
   /// At most `count` images, in random order.
   func choose(_ count: Int) async throws -> [InputImage] {
     guard count > 0 else { return [] }
-    let known = run.all + drawn
+    let known = run.all + (run.seenBefore ?? []) + drawn
     let knownNames = Set(known.map(\.name))
     let names = try ImageListing(folder: run.folder).images.map(\.text)
     var random = SeededRandom(seed: run.seed, "review")
-    let order = RandomOrder(of: names, seed: random.next())
-    let unknown = order.sorted(names.filter { !knownNames.contains($0) })
+    // Labels from an earlier review change these names, and so the order.
+    let others = names.filter { !knownNames.contains($0) }
+    let unknown = RandomOrder(of: others, seed: random.next()).sorted(others)
     let read = try await read(Array(unknown.prefix(Self.oversampling * count))).compactMap(\.self)
     // An image of the run that was moved or renamed still keeps its near-duplicates out.
     let knownDigests = Set(known.map(\.digest))

@@ -73,7 +73,11 @@ package actor ReviewSession {
   }
 
   private var review: Verdict.Review {
-    Verdict.Review(task, state.sample(of: answers, task).map(\.1))
+    var review = Verdict.Review(task, state.sample(of: answers, task).map(\.1))
+    let hasDrawnImages = review.images > answers.validation.count { $0.teacher != nil }
+    let hasSelectedImages = answers.hasSelectedImages ?? (report.iterations.count > 1)
+    if hasDrawnImages, hasSelectedImages { review.favorsStudent = true }
+    return review
   }
 
   private func open(amongSuspects: Bool = false) -> [RunAnswers.Image] {

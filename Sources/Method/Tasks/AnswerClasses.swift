@@ -67,18 +67,18 @@ struct AnswerClasses {
     return weak.sorted { ($0.name, $0.kind.rawValue) < ($1.name, $1.kind.rawValue) }
   }
 
-  /// The classes about which a person has sided with the student more often than with the teacher.
-  /// Disagreeing with the teacher about them is no weakness.
+  /// The classes about which a person has sided with the student at least `imagesMin` more times
+  /// than with the teacher. Disagreeing with the teacher about them is no weakness.
   func cleared(by labeled: [(teacher: String?, student: String?, label: String)]) -> [String] {
     var leads: [String: Int] = [:]
-    for (teacher, student, label) in labeled where teacher != student {
+    for (teacher, student, label) in labeled where teacher != nil && teacher != student {
       let given = classes(of: student)
       let right = classes(of: label)
       for name in given.symmetricDifference(classes(of: teacher)) {
         leads[name, default: 0] += given.contains(name) == right.contains(name) ? 1 : -1
       }
     }
-    return leads.filter { $0.value > 0 }.keys.sorted()
+    return leads.filter { $0.value >= WeakClass.imagesMin }.keys.sorted()
   }
 }
 

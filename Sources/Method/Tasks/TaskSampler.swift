@@ -22,6 +22,8 @@ public struct TaskSampler {
   public var labels: [String: TaskSplit.Label] = [:]
   /// The split of an earlier run. Its validation set is kept, unless images of it are `lost`.
   public var previous: TaskSplit?
+  /// False draws a new validation set, and takes only the answers of `previous`.
+  public var mayKeepValidation = true
   /// The images that a preview has paid for. Those that are not validated on are trained on first.
   public var previewed: Set<String> = []
   /// Nil chooses it from the number of images, or keeps the previous one.
@@ -94,10 +96,16 @@ public struct TaskSampler {
     // The names are the same as before if images were only overwritten, but the order must not be.
     if !lost.isEmpty { order = RandomOrder(of: names + lost, seed: ~seed).sorted(names) }
     // A split that has a folder on both sides cannot be kept if folders are now to stay together.
-    let isKept = lost.isEmpty && !(grouping == .folder && previous?.mixesFolders == true)
+    let isRegrouped = grouping == .folder && previous?.mixesFolders == true
+    // Further validation images would come from those that selection has left.
+    let isEnlarged = validationSize ?? 0 > previous?.validation.count ?? 0
+    let wouldBeBiased = isEnlarged && previous?.hasSelectedImages == true
+    let isKept = mayKeepValidation && lost.isEmpty && !isRegrouped && !wouldBeBiased
     let kept = isKept ? previous : nil
     var split = TaskSplit()
     split.images = names.count
+    split.imagesAtDraw = kept.map { $0.imagesAtDraw ?? $0.images }
+    split.hasSelectedImages = previous?.hasSelectedImages
     trainedBefore.formUnion(kept?.training.map(\.digest) ?? [])
     let size =
       validationSize ?? self.previous?.validation.count

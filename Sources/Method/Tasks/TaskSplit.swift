@@ -38,6 +38,18 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   public var unused = 0
   /// The requests that the teacher gets for these images.
   public var requests = 0
+  /// The images that the folder had when an earlier run drew the validation set; nil if this run
+  /// has drawn it.
+  public var imagesAtDraw: Int?
+  /// True if a student, of this run or an earlier one, has selected training images. Those are the
+  /// difficult ones, so the images that are left are easier than a random sample.
+  public var hasSelectedImages: Bool?
+
+  /// Whether a folder of this size has so many new images that the validation set, which has none
+  /// of them, no longer describes it.
+  public func isOutgrown(by count: Int) -> Bool {
+    Double(count) > 1.05 * Double(imagesAtDraw ?? images)
+  }
 
   /// All images that are not trained on.
   public var evaluation: [Item] { validation + labeled }
@@ -48,6 +60,7 @@ public struct TaskSplit: Hashable, Codable, Sendable {
     split.training += candidates?.filter { selected.contains($0.digest) } ?? []
     split.candidates?.removeAll { selected.contains($0.digest) }
     split.unused -= split.training.count - training.count
+    if !selected.isEmpty { split.hasSelectedImages = true }
     return split
   }
 

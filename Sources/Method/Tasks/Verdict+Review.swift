@@ -61,6 +61,9 @@ extension Verdict {
     public private(set) var difference = -1.0...1.0
     /// Absent unless the interval shows it.
     public private(set) var better: Model?
+    /// True if the sample has images that were left after the student had selected the difficult
+    /// ones. It may then show that the student is not good enough, but not that it is.
+    public var favorsStudent: Bool?
     /// Significant or not, since the target may change later.
     fileprivate var weakClasses: [WeakClass]?
     /// See `AnswerClasses.cleared(by:)`.
@@ -110,7 +113,14 @@ extension Verdict {
           "The person could not tell on \(cannotTell) of them, which count against the student, "
             + "except at the upper end of the interval.")
       }
-      return all + [finding + figures]
+      all.append(finding + figures)
+      if favorsStudent == true {
+        all.append(
+          "That may be optimistic: the student has selected the difficult images for training, so "
+            + "those that the review has drawn are easier. To decide, train a student with a "
+            + "larger --validation-size, and review that.")
+      }
+      return all
         + WeakClass.sentence("The student often misses", missed ?? [])
     }
   }
@@ -143,6 +153,7 @@ extension Verdict {
     let hasWeakClass = !weakClassesAfterReview.isEmpty || review.missed?.isEmpty == false
     guard restsOnReview || hasWeakClass else { return }
     if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
+      if review.favorsStudent == true { return }
       outcome = doubts.isEmpty && beatsMajority ? .goodEnough : .unknown
     } else if before != .needsFallback {
       outcome = .notGoodEnough

@@ -103,8 +103,10 @@ struct TagTests {
     let others = clean(8..<300, isLabeled: true) + clean(300..<600)
     let unlabeled = world.verdict(missed() + others)
     #expect(unlabeled.restsOnLabels && unlabeled.outcome == .notGoodEnough)
+    let oneLabel = world.verdict(missed(0..<1, label: false) + missed(1..<8) + others)
+    #expect(oneLabel.outcome == .notGoodEnough)
     #expect(
-      world.verdict(missed(0..<2, label: false) + missed(2..<8) + others).outcome == .goodEnough)
+      world.verdict(missed(0..<3, label: false) + missed(3..<8) + others).outcome == .goodEnough)
   }
 
   @Test(

@@ -284,6 +284,35 @@ struct TaskSplitTests {
     #expect(split.requests == 100 && (split == before) == (deleted == 0))
   }
 
+  @Test("knows along a chain of runs when the folder has outgrown its validation set")
+  func grown() throws {
+    var split: TaskSplit?
+    for count in [400, 416, 432] {
+      var next = sampler(names(0..<count))
+      next.previous = split
+      split = try next.split { _ in true }
+      #expect(split?.isOutgrown(by: count) == (count == 432))
+    }
+    var next = sampler(names(0..<800))
+    next.previous = split
+    next.mayKeepValidation = false
+    let new = try next.split { _ in true }
+    #expect(!new.isOutgrown(by: 800) && new.validation.count { $0.digest.words.0 >= 432 } > 25)
+  }
+
+  @Test("draws a larger validation set from all images, also those that a student has selected")
+  func enlargedAfterSelection() throws {
+    var first = sampler(names(0..<600), requests: 200)
+    first.candidateCount = 400
+    let before = try first.split { _ in false }
+    let selected = Set((before.candidates ?? []).prefix(150).map(\.digest))
+    var next = sampler(names(0..<600))
+    next.previous = before.including(selected)
+    next.validationSize = 200
+    let split = try next.split { _ in true }
+    #expect(split.validation.count { selected.contains($0.digest) } > 25)
+  }
+
   @Test("reports copies of an image that have different labels")
   func conflict() throws {
     var sampler = sampler(["a/1", "b/1", "c/1"])

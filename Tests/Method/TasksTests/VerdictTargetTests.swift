@@ -85,6 +85,17 @@ struct VerdictTargetTests {
     #expect(found.outcome == .goodEnough, "that is evidence")
   }
 
+  @Test("is not made good enough by a review of the images that selection has left")
+  func selected() {
+    let rows = rows(errors: 40, of: 200)
+    var found = verdict(rows)
+    var easy = review(rows) { _ in .student }
+    easy.favorsStudent = true
+    found.setReview(easy)
+    #expect(found.outcome == .notGoodEnough)
+    #expect(found.reviewSentences.contains { $0.contains("optimistic") })
+  }
+
   @Test("reads a verdict and a review of comd 2.0.0, and keeps their missed classes")
   func earlierVersion() throws {
     let review = """
