@@ -20,11 +20,20 @@ extension Certifier {
   mutating func planRound(_ answers: KnownAnswers, requestsLeft: Int?) -> Int {
     let tally = tally(answers)
     let left = min(requestsLeft ?? .max, pool.count)
-    if left <= 0 || isHopeless(tally) { return 0 }
-    let required = pool.filter { position in
-      folder.answer(about: members[position].index) == nil
-        || answers.incomplete.contains(content(at: position))
+    guard left > 0 else { return 0 }
+    // If a limit ends the work, its last requests are drawn: chosen images certify almost nothing.
+    let used = Int(sample.chosen) + sample.drawn.count
+    let reserve = left < pool.count ? LabelingPlan.reserve(of: left + used) : 0
+    let isInReserve = left <= reserve
+
+    // These replies are in the run's ledger already, so they are worth having in any case.
+    let incomplete = pool.filter { answers.incomplete.contains(content(at: $0)) }
+    if !incomplete.isEmpty, !isInReserve {
+      open(Array(incomplete.prefix(left - reserve)), isDrawn: false)
+      return incomplete.count
     }
+    if isHopeless(tally) { return 0 }
+    let invalid = pool.filter { folder.answer(about: members[$0].index) == nil }
     let unmetClaims = sample.claims.indices.compactMap { index -> (index: Int, allowed: Int)? in
       let claim = sample.claims[index]
       guard let allowed = errorsAllowed(by: claim, tally), bound(of: claim) > allowed else {
@@ -33,16 +42,11 @@ extension Certifier {
       return (index, max(0, allowed))
     }
     if unmetClaims.isEmpty {
-      open(Array(required.prefix(left)), isDrawn: false)
-      return required.count
+      open(Array(invalid.prefix(left)), isDrawn: false)
+      return invalid.count
     }
 
-    // If a limit ends the work, its last requests are drawn: chosen images certify almost nothing.
-    let used = Int(sample.chosen) + sample.drawn.count
-    let reserve = left < pool.count ? LabelingPlan.reserve(of: left + used) : 0
-    let isInReserve = left <= reserve
-
-    var wanted = required.isEmpty ? predictedAsRecallClass : required
+    var wanted = invalid.isEmpty ? predictedAsRecallClass : invalid
     var forecast = wanted.count
     updateRankings()
     for (index, allowed) in unmetClaims {

@@ -149,7 +149,10 @@ struct CertificateTests {
     var run = try SimulatedLabeling(seed: 1)
     run.addCalibrated(10_000, shape: 200)
     for index in 0..<2_000 { run.files[index].teacher = nil }
+    let refusedInTraining = run.files.prefix(50).map(\.content)
+    run.answers.incomplete = Set(refusedInTraining)
     let certificate = try await run.certificate()
+    #expect(refusedInTraining.allSatisfy { run.answers.teacher[$0] == .unanswered })
     #expect(!certificate.isMet && certificate.isHopeless)
     #expect(certificate.agreement < 0.8 && run.requests < 600)
   }
