@@ -138,6 +138,8 @@ extension Preparation {
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
     try reportLostImages(sampler.lost, replacedIn: split, limit: limit, isAnswered: isAnswered)
+    let reviewed = (previous?.seenBefore ?? []).map(\.digest)
+    if split.hasLabels(outside: known.union(reviewed)) { split.hasSelectedImages = true }
     split.requests += forPrior
     if forPrior > 0 { log.notice("\(forPrior) requests measure the teacher's bias among choices") }
     if !needsAllNames {

@@ -80,6 +80,11 @@ package actor ReviewSession {
     return review
   }
 
+  /// What the verdict takes in, on the page and in the run's files; nil until the review has begun.
+  private var begunReview: Verdict.Review? {
+    state.decisions.isEmpty && state.drawn.isEmpty ? nil : review
+  }
+
   private func open(amongSuspects: Bool = false) -> [RunAnswers.Image] {
     state.open(of: answers, task, amongSuspects: amongSuspects)
   }
@@ -154,7 +159,7 @@ package actor ReviewSession {
   package var result: [String] {
     let review = review
     var verdict = report.verdict
-    verdict?.setReview(review)
+    verdict?.setReview(begunReview)
     var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
     if review.better == nil, !mayDraw, open().isEmpty {
       lines.append(
@@ -173,7 +178,7 @@ package actor ReviewSession {
   /// Puts the review into the run's report and into the student's model card.
   package func publish() throws {
     if isPublished { return }
-    let review: Verdict.Review? = state.decisions.isEmpty ? nil : review
+    let review = begunReview
     report.verdict?.setReview(review)
     try store.setValue(RunStore.reviewFact, review)
     try report.updateUsage(from: store)
@@ -189,7 +194,7 @@ package actor ReviewSession {
   ///
   /// - Parameter limit: see `ReviewBudget`.
   package func work(teacher: Teacher?, limit: Int?) async throws {
-    isPublished = state.decisions.isEmpty
+    isPublished = begunReview == nil
     mayDraw = teacher != nil
     try await race(
       {

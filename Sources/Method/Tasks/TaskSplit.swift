@@ -41,9 +41,16 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   /// The images that the folder had when an earlier run drew the validation set; nil if this run
   /// has drawn it.
   public var imagesAtDraw: Int?
-  /// True if a student, of this run or an earlier one, has selected training images. Those are the
-  /// difficult ones, so the images that are left are easier than a random sample.
+  /// True if, in this run or an earlier one, a student has selected images, or a person has by
+  /// labeling them. Those may be the difficult ones, and the others easier than a random sample.
   public var hasSelectedImages: Bool?
+
+  /// Whether an image is used only because it has a label.
+  ///
+  /// - Parameter sampled: the images of earlier random samples, which are left out as a whole.
+  public func hasLabels(outside sampled: Set<Digest>) -> Bool {
+    (labeled + training).contains { $0.label != nil && !sampled.contains($0.digest) }
+  }
 
   /// Whether a folder of this size has so many new images that the validation set, which has none
   /// of them, no longer describes it.

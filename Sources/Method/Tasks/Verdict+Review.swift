@@ -61,8 +61,8 @@ extension Verdict {
     public private(set) var difference = -1.0...1.0
     /// Absent unless the interval shows it.
     public private(set) var better: Model?
-    /// True if the sample has images that were left after the student had selected the difficult
-    /// ones. It may then show that the student is not good enough, but not that it is.
+    /// True if the sample has images that were left after the difficult ones had been
+    /// selected. It may then show that the student is not good enough, but not that it is.
     public var favorsStudent: Bool?
     /// Significant or not, since the target may change later.
     fileprivate var weakClasses: [WeakClass]?
@@ -116,9 +116,9 @@ extension Verdict {
       all.append(finding + figures)
       if favorsStudent == true {
         all.append(
-          "That may be optimistic: the student has selected the difficult images for training, so "
-            + "those that the review has drawn are easier. To decide, train a student with a "
-            + "larger --validation-size, and review that.")
+          "That may be optimistic: the review cannot draw the images that the student has selected "
+            + "or that have labels, which may be the difficult ones. To decide, train a student "
+            + "with a larger --validation-size, and review that.")
       }
       return all
         + WeakClass.sentence("The student often misses", missed ?? [])
@@ -126,7 +126,11 @@ extension Verdict {
   }
 
   /// Whether a review's interval is on one side of the loss that is good enough.
-  public var restsOnReview: Bool { review?.difference.contains(-accuracyLossMax) == false }
+  public var restsOnReview: Bool {
+    guard let review else { return false }
+    if review.difference.upperBound < -accuracyLossMax { return true }
+    return review.difference.lowerBound > -accuracyLossMax && review.favorsStudent != true
+  }
 
   /// What the review shows; empty without one.
   public var reviewSentences: [String] {
@@ -153,7 +157,6 @@ extension Verdict {
     let hasWeakClass = !weakClassesAfterReview.isEmpty || review.missed?.isEmpty == false
     guard restsOnReview || hasWeakClass else { return }
     if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
-      if review.favorsStudent == true { return }
       outcome = doubts.isEmpty && beatsMajority ? .goodEnough : .unknown
     } else if before != .needsFallback {
       outcome = .notGoodEnough

@@ -313,6 +313,15 @@ struct TaskSplitTests {
     #expect(split.validation.count { selected.contains($0.digest) } > 25)
   }
 
+  @Test("tells labels that have chosen its images from those of an earlier random sample")
+  func chosenByLabels() throws {
+    var corrected = sampler(names(0..<2_000), requests: 100)
+    for name in names(0..<40) { corrected.labels[name] = human("a") }
+    let split = try corrected.split { _ in false }
+    let sampled = Set((0..<40).map { Digest(words: ($0, 0, 0, 0)) })
+    #expect(split.hasLabels(outside: []) && !split.hasLabels(outside: sampled))
+  }
+
   @Test("reports copies of an image that have different labels")
   func conflict() throws {
     var sampler = sampler(["a/1", "b/1", "c/1"])

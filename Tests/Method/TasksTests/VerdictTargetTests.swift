@@ -92,7 +92,7 @@ struct VerdictTargetTests {
     var easy = review(rows) { _ in .student }
     easy.favorsStudent = true
     found.setReview(easy)
-    #expect(found.outcome == .notGoodEnough)
+    #expect(found.outcome == .notGoodEnough && !found.restsOnReview)
     #expect(found.reviewSentences.contains { $0.contains("optimistic") })
   }
 
