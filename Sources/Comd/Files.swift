@@ -74,6 +74,17 @@ func requireRegularOrAbsent(_ option: String, _ path: String) throws {
   }
 }
 
+/// Refuses a symbolic link at a path that comd has derived from an output's. The user has not named
+/// it, so it may have come with someone else's archive.
+package func requireNoLink(_ path: String) throws {
+  var status = stat()
+  guard lstat(path, &status) != 0 || status.st_mode & S_IFMT != S_IFLNK else {
+    throw ComdError.invalidInput(
+      "\(path) is a symbolic link, through which comd would overwrite another file: delete it, or "
+        + "replace it with a copy")
+  }
+}
+
 /// The absolute path, without symbolic links.
 func resolved(_ path: String) -> String {
   URL(filePath: path).absoluteURL.resolvingSymlinksInPath().path

@@ -82,6 +82,20 @@ struct ForeignRunTests {
     }
   }
 
+  @Test("does not get a file overwritten through a link beside --out")
+  func besideOutput() throws {
+    let folder = try TemporaryFolder()
+    let mine = try folder.write("mine", "")
+    for name in ["a.jsonl.settings", "a.ledger"] {
+      try #require(symlink(mine, folder.path(name)) == 0)
+    }
+    let out = folder.path("a.jsonl")
+    #expect(throws: ComdError.self) { try PredictionFile(out, settings: [:]) }
+    #expect(throws: ComdError.self) { try LabelFile(out) }
+    #expect(throws: ComdError.self) { try Ledger(beside: out) }
+    #expect(try String(contentsOfFile: mine, encoding: .utf8).isEmpty)
+  }
+
   @Test("puts neither HTML nor Markdown into a model card")
   func markdown() {
     #expect(Markdown.block("a\r<b>\r\n# c\n") == "    a\n    <b>\n    # c\n    ")

@@ -65,6 +65,8 @@ struct LabelFile: Sendable {
       throw ComdError.invalidInput("--out is JSON Lines or CSV: end its name in .jsonl or .csv")
     }
     try requireRegularOrAbsent("--out", path)
+    try requireRegularOrAbsent("--out", path + ".settings")
+    try requireNoLink(path + ".settings")
     try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
     _ = try ownDigest()
   }
@@ -75,7 +77,6 @@ struct LabelFile: Sendable {
   private func ownDigest() throws -> String? {
     var status = stat()
     if stat(path, &status) != 0 || status.st_size == 0 { return nil }
-    try requireRegularOrAbsent("--out", path + ".settings")
     let settings = FileManager.default.contents(atPath: path + ".settings")
       .flatMap { try? JSONDecoder().decode([String: String].self, from: $0) }
     let digest = try Digest(ofFile: path).hex

@@ -235,7 +235,9 @@ actor FallbackTeacher {
 extension Ledger {
   /// The ledger of a file of answers.
   init(beside file: String) throws {
-    try self.init(file: (file as NSString).deletingPathExtension + ".ledger")
+    let path = (file as NSString).deletingPathExtension + ".ledger"
+    try requireNoLink(path)
+    try self.init(file: path)
   }
 }
 

@@ -32,6 +32,7 @@ struct PredictionFile: Sendable {
     self.settings = settings
     try requireRegularOrAbsent("--out", path)
     try requireRegularOrAbsent("--out", path + ".settings")
+    try requireNoLink(path + ".settings")
     file = try openToAppend(path)
     guard flock(file.fileDescriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
       throw ComdError.failed("another process is writing \(path); wait for it, or stop it")

@@ -78,6 +78,8 @@ final class TeacherAnswers {
       guard imageBytes <= Self.imageBytesMax else {
         throw ComdError.failed("\(imageFolder) has reached \(Self.imageBytesMax >> 30) GiB")
       }
+      try requireNoLink(imageFolder)
+      try requireNoLink(imageFolder + name)
       mkdir(imageFolder, 0o700)
       try write(Data(bytes), toFile: imageFolder + name)
     }

@@ -177,11 +177,12 @@ struct FallbackOptions: ParsableArguments {
   /// Nil without `--fallback`.
   ///
   /// - Parameter file: the default of `--teacher-answers`.
-  func make(keepingIn file: String? = nil) -> Fallback? {
+  func make(keepingIn file: String? = nil) throws -> Fallback? {
     guard let fallback else { return nil }
     var made = Fallback(endpoint.teacher(fallback, "--fallback"))
     made.agreement = agreement ?? made.agreement
     made.answersFile = teacherAnswers ?? file ?? made.answersFile
+    if teacherAnswers == nil { try requireNoLink(made.answersFile) }
     made.maxRequests = maxTeacherRequests
     return made
   }

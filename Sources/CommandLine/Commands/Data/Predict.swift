@@ -65,7 +65,7 @@ struct Predict: AsyncParsableCommand {
     request.maxRequests = teacher.maxTeacherRequests
     request.imageOptions = asked.imageOptions
     request.files = (images, out)
-    var fallback = teacher.make(keepingIn: teacherAnswersFile(beside: out))
+    var fallback = try teacher.make(keepingIn: teacherAnswersFile(beside: out))
     fallback?.stopsOnFailure = true
     let plan = try PredictionPlan(
       fallback == nil ? teacher.endpoint.teacher(model, "the model's URL") : Teacher(model),

@@ -67,7 +67,7 @@ struct Serve: AsyncParsableCommand {
   func run() async throws {
     let path = try ModelSource.path(of: model, terminal)
     let options = computing.options
-    var fallback = teacher.make()
+    var fallback = try teacher.make()
     fallback?.keepsImages = keepImages
     if !stdio, teacher.maxTeacherRequests == nil, fallback?.teacher.budget == nil {
       fallback?.maxRequests = Self.defaultMaxTeacherRequests
