@@ -1,11 +1,12 @@
+import BlobStore
 import Domain
 import Foundation
 import Store
-import Tasks
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import Tasks
 
 @Suite("A fallback's audit over several calls")
 struct StoredAuditTests {
