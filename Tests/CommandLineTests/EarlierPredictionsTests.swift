@@ -14,29 +14,16 @@ struct EarlierPredictionsTests {
   private let folder: TemporaryFolder
   private var out: String { folder.path("answers.jsonl") }
 
-  /// Files that were not changed just now, so that their timestamps count. Each stands for an
-  /// image, and its name for the answer.
-  private static let contents = ["LICENSE", "Makefile", "README.md", "packages.txt"]
-
-  /// The folder has `0`, `1` and `2`, each with its line.
+  /// The folder has the files `0`, `1` and `2`, each with its line. A file's content is one letter,
+  /// which is also its answer.
   init() throws {
     folder = try TemporaryFolder()
     let file = try PredictionFile(out, settings: [:])
-    for number in 0..<3 {
-      let path = try link("photos/\(number)", to: number)
-      try file.append([
-        "image": .string("\(number)"), "answer": .string(Self.contents[number]),
-        "digest": Digest(ofFile: path).json,
-      ])
+    for (number, content) in ["a", "b", "c"].enumerated() {
+      let path = try folder.write("photos/\(number)", content)
+      let digest = try Digest(ofFile: path).json
+      try file.append(["image": .string("\(number)"), "answer": .string(content), "digest": digest])
     }
-  }
-
-  @discardableResult
-  private func link(_ name: String, to content: Int) throws -> String {
-    let path = try folder.write(name, "")
-    unlink(path)
-    try #require(symlink(repository.appending(path: Self.contents[content]).path, path) == 0)
-    return path
   }
 
   private struct Outcome {
@@ -47,8 +34,10 @@ struct EarlierPredictionsTests {
     var messages: String
   }
 
-  private func reconcile(_ deleted: EarlierPredictions.DeletedImages = .keepLines) throws -> Outcome
-  {
+  /// - Parameter now: by default, long after the files were written.
+  private func reconcile(
+    _ deleted: EarlierPredictions.DeletedImages = .keepLines, now: Date = .distantFuture
+  ) throws -> Outcome {
     let images = folder.path("photos")
     let queue = try NameQueue(path: folder.path("\(UUID()).sqlite"))
     for name in try FileManager.default.contentsOfDirectory(atPath: images) {
@@ -61,7 +50,7 @@ struct EarlierPredictionsTests {
     }
     var file = try PredictionFile(out, settings: [:])
     _ = try EarlierPredictions.reconcile(
-      &file, with: images, unanswered: queue, deleted: deleted, reporter)
+      &file, with: images, unanswered: queue, deleted: deleted, now: now, reporter)
     var outcome = try Outcome(
       unanswered: queue.names(after: "", count: 10), verifiedLines: file.verifiedLines.count,
       messages: messages.withLock { $0 })
@@ -74,22 +63,24 @@ struct EarlierPredictionsTests {
 
   @Test("are replaced if another folder takes the place of theirs, however old its files are")
   func swapped() throws {
+    for (name, content) in ["a", "b", "d"].enumerated() {
+      try folder.write("next/\(name)", content)
+    }
     #expect(try reconcile().verifiedLines == 3)
-    for (name, content) in [0, 1, 3].enumerated() { try link("next/\(name)", to: content) }
     try #require(rename(folder.path("photos"), folder.path("done")) == 0)
     try #require(rename(folder.path("next"), folder.path("photos")) == 0)
     let outcome = try reconcile()
-    #expect(outcome.lines == ["0=LICENSE", "1=Makefile"] && outcome.unanswered == ["2"])
+    #expect(outcome.lines == ["0=a", "1=b"] && outcome.unanswered == ["2"])
     #expect(outcome.messages.contains("1 images, such as 2, have changed"))
   }
 
   @Test("follow images that are renamed, or that exchange their names")
   func moved() throws {
-    try link("photos/0", to: 1)
-    try link("photos/1", to: 0)
+    try folder.write("photos/0", "b")
+    try folder.write("photos/1", "a")
     try #require(rename(folder.path("photos/2"), folder.path("photos/renamed")) == 0)
     let outcome = try reconcile()
-    #expect(outcome.lines == ["1=LICENSE", "0=Makefile", "renamed=README.md"])
+    #expect(outcome.lines == ["1=a", "0=b", "renamed=c"])
     #expect(outcome.unanswered.isEmpty && outcome.messages.contains("3 images were moved"))
   }
 
@@ -98,18 +89,12 @@ struct EarlierPredictionsTests {
     unlink(folder.path("photos/1"))
     let kept = try reconcile()
     #expect(kept.lines.count == 3 && kept.messages.contains("such as 1, are no longer"))
-    #expect(try reconcile(.removeLines).lines == ["0=LICENSE", "2=README.md"])
+    #expect(try reconcile(.removeLines).lines == ["0=a", "2=c"])
   }
 
   @Test("do not rest on the timestamps of a file that has only just been written")
   func recent() throws {
-    unlink(folder.path("photos/1"))
-    let source = try Data(contentsOf: repository.appending(path: Self.contents[1]))
-    let path = try folder.write("photos/1", source)
-    let outcome = try reconcile()
-    var status = stat()
-    stat(path, &status)
-    let isStillRecent = time(nil) <= status.st_ctim.tv_sec + 2
-    #expect(outcome.unanswered.isEmpty && (outcome.verifiedLines == 1 || !isStillRecent))
+    let outcome = try reconcile(now: .distantPast)
+    #expect(outcome.unanswered.isEmpty && outcome.verifiedLines == 0)
   }
 }

@@ -40,10 +40,10 @@ struct EarlierPredictions {
   /// - Returns: the number of those images.
   static func reconcile(
     _ file: inout PredictionFile, with folder: String, unanswered: NameQueue,
-    deleted: DeletedImages, _ reporter: Reporter
+    deleted: DeletedImages, now: Date = .now, _ reporter: Reporter
   ) throws -> Int {
     var earlier = Self(folder: folder, file: file, unanswered: unanswered, reporter: reporter)
-    let verified = try earlier.checkLines()
+    let verified = try earlier.checkLines(now: now)
     try earlier.followMovedImages()
     earlier.settleOrphans(deleted)
     try file.apply(earlier.edits)
@@ -55,7 +55,7 @@ struct EarlierPredictions {
   /// Hashes the image of each line, unless the files are known to be untouched.
   ///
   /// - Returns: the lines that the next call need not hash.
-  private mutating func checkLines() throws -> VerifiedLines {
+  private mutating func checkLines(now: Date) throws -> VerifiedLines {
     let untouched = try untouchedLines()
     let progress = reporter.progress("checking earlier answers", unit: "images", total: nil)
     var verified = untouched
@@ -78,7 +78,7 @@ struct EarlierPredictions {
         orphans[digest, default: []].append(orphan)
         if isListed { try unanswered.insert(name) }
       }
-      let isAccountedFor = isCurrent ? status?.isSettled == true : status == nil
+      let isAccountedFor = isCurrent ? status?.isSettled(at: now) == true : status == nil
       if isAccountedFor, verified.count == count - 1 { verified.add(name, digest, status) }
     }
     return verified
@@ -174,19 +174,21 @@ struct VerifiedLines: Equatable, Sendable, LosslessStringConvertible {
 /// The metadata that changes when a file is written, or when another file takes its place.
 private struct FileStatus {
   /// The coarsest timestamps, those of FAT, have steps of this many seconds.
-  private static let timestampStep = 2
+  private static let timestampStep = 2.0
 
   let signature: String
-  /// False if the file was changed so recently that another change might get the same timestamp.
-  let isSettled: Bool
+  private let changed: Date
 
   init?(_ path: String) {
     var status = stat()
     guard stat(path, &status) == 0 else { return nil }
     let times = [status.st_mtim, status.st_ctim].map { "\($0.tv_sec).\($0.tv_nsec)" }
     signature = "\(status.st_ino) \(status.st_size) \(times[0]) \(times[1])"
-    isSettled = status.st_ctim.tv_sec < time(nil) - Self.timestampStep
+    changed = Date(timeIntervalSince1970: Double(status.st_ctim.tv_sec + 1))
   }
+
+  /// False if the file was changed so recently that another change might get the same timestamp.
+  func isSettled(at now: Date) -> Bool { now.timeIntervalSince(changed) > Self.timestampStep }
 }
 
 extension JSONValue {
