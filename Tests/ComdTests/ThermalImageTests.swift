@@ -104,14 +104,14 @@ final class ThermalImageTests: Sendable {
     _ = try await student.predict(imageAt: write("photos/hot.tif", lowest: 30_000, seed: 1))
     #expect(hasWarned("hot.tif has values from"))
 
-    // So few validation images give no threshold, so the teacher answers.
-    var fallback = Fallback(teacher)
-    fallback.answersFile = folder.path("fallback.jsonl")
+    // The fallback's audit sends the teacher one of every ten images.
+    let fallback = Fallback(teacher, agreement: 0.5, answersFile: folder.path("fallback.jsonl"))
     let helped = try Student.load(result.student, options: .init(threads: 1), fallback: fallback)
-    for (path, answer) in [(cold, "cold"), (warm, "warm")] {
-      let prediction = try await helped.predict(imageAt: path)
-      #expect(prediction.source == .teacher && prediction.answer == answer)
-    }
+    let earlier = server.questions.count
+    _ = try await helped.predict(imagesAt: (0..<10).map { folder.path("photos/\($0).tif") })
+    let audited = try server.questions.dropFirst(earlier).compactMap(Self.image)
+    #expect(!audited.isEmpty)
+    for image in audited { #expect(Set(image.pixels).count > 4) }
 
     for number in 0..<20 { try write("photos/hot-\(number).tif", lowest: 30_000, seed: number) }
     let resumed = try Run(options, folder: folder.path("run"))

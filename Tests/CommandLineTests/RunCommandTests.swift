@@ -26,12 +26,14 @@ struct RunCommandTests {
     let values = [
       "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "amount": "2",
       "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME", "fraction": "0.9",
+      "low-high": "0-4095",
     ]
     for option in options {
       var words = [String(option.2 ?? option.1)]
       if let name = option.3 { words.append(values[String(name)] ?? file) }
       if option.1 == "--instructions-per-image" { words[1] = "3" }
       if option.1 == "--group-by" { words[1] = "folder" }
+      if option.1 == "--alpha" { words[1] = "ignore" }
       let command = try RunCommand.parse(["--config", file, "--dir", folder.path("run")] + words)
       let error = await #expect(throws: ValidationError.self, "\(words)") {
         try await command.run()
