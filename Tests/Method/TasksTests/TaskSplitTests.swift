@@ -36,6 +36,7 @@ struct TaskSplitTests {
   func unusedLabels() throws {
     let all = names(0..<100) + names(0..<100).map { $0 + "~" }
     var sampler = sampler(all)
+    sampler.validationSize = 20
     sampler.labels = Dictionary(uniqueKeysWithValues: all.map { ($0, human("a")) })
     let split = try sampler.split { _ in false }
     let unused = sampler.unusedLabels(beside: split)

@@ -227,8 +227,9 @@ struct CertificateHistoryTests {
     for seed in 0..<Self.seeds {
       var run = try SimulatedLabeling(seed: seed)
       try await scenario.play(&run)
-      if seed == 0 { falseByCall = run.calls.map { _ in 0 } }
-      try #require(run.calls.count == falseByCall.count && !run.calls.isEmpty)
+      try #require(!run.calls.isEmpty)
+      // A call may end before it is killed, so some seeds have more calls than others.
+      while falseByCall.count < run.calls.count { falseByCall.append(0) }
       for (number, call) in run.calls.enumerated() where call.isFalse { falseByCall[number] += 1 }
       if run.calls.contains(where: \.isFalse) { falseInAnyCall += 1 }
     }
