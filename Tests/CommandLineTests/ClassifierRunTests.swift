@@ -160,7 +160,8 @@ struct ClassifierRunTests {
       let text = body.components(separatedBy: "base64,").last?.prefix { $0 != "\"" } ?? ""
       let file = [UInt8](Data(base64Encoded: text.replacing("\\", with: "").description) ?? Data())
       let image = try? Image.decode(file, name: "", downTo: 16).image
-      return .json(completion(image?.pixels[0] == 0 ? #"{"tags": []}"# : #"{"tags": ["car"]}"#))
+      let tags = image?.pixels[0] == 0 ? "" : #"\"car\""#
+      return .json(completion(#"{\"tags\": [\#(tags)]}"#))
     }
     defer { server.close() }
     let schema = try trial.folder.write(

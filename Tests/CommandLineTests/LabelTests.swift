@@ -295,6 +295,7 @@ struct ReviewTests {
     var item: Item?
     var decided: Int
     var isClear: Bool
+    var isBusy: Bool
   }
 
   @Test(
@@ -313,17 +314,24 @@ struct ReviewTests {
     let work = Task { [session] in
       try await session?.work(teacher: Teacher(server.url, servedModel: "m"), limit: 500)
     }
-    var (page, orders) = (try await send("state"), Set<Bool>())
+    // The page is not busy until the work has begun.
+    var page = try await send("state")
+    var orders = Set<Bool>()
+    var hasBeenBusy = false
     while !page.isClear {
+      hasBeenBusy = hasBeenBusy || page.isBusy
       guard let item = page.item else {
+        try #require(page.isBusy || !hasBeenBusy, "the review has run out of images")
         try await Task.sleep(for: .milliseconds(50))
         page = try await send("state")
         continue
       }
       #expect(try await session?.answer("image/" + item.id, body: nil)?.isEmpty == false)
-      // The right answer is always no, which the student has learned.
-      let order = #"{"id": "\#(item.id)", "right": \#(item.answers.map { $0 == "no" })}"#
-      orders.insert(item.answers[0] == "no")
+      // The student is always right. Its answer comes first if the image's digest is odd.
+      let lastByte = try #require(UInt8(item.id.suffix(2), radix: 16))
+      let isFirst = lastByte % 2 == 1
+      let order = #"{"id": "\#(item.id)", "right": \#([isFirst, !isFirst])}"#
+      orders.insert(isFirst)
       page = try await send("decide", order)
       #expect(try await send("decide", order).decided == page.decided)
     }
@@ -347,7 +355,14 @@ struct ReviewTests {
     let reviewed = try trial.lines("a.jsonl").filter { decided.contains($0["digest"] as? String) }
     #expect(reviewed.count >= decided.count)
     #expect(reviewed.allSatisfy { $0["source"] as? String == "human" })
-    #expect(reviewed.allSatisfy { $0["answer"] as? String == "no" })
+    for decision in try trial.lines("a.run/review-labels.jsonl") {
+      let digest = decision["digest"] as? String
+      let label = decision["label"] as? String
+      let answers = reviewed.filter { $0["digest"] as? String == digest }.map {
+        $0["answer"] as? String
+      }
+      #expect(answers.contains(label))
+    }
     try await trial.comd(
       "run", "--results-from", run, "--dir", trial.folder.path("next"), "--labels",
       run + "/review-labels.jsonl")

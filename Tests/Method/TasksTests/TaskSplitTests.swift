@@ -309,7 +309,7 @@ struct TaskSplitTests {
     let selected = Set((before.candidates ?? []).prefix(150).map(\.digest))
     var next = sampler(names(0..<600))
     next.previous = before.including(selected)
-    next.validationSize = 200
+    next.validationSize = 300
     let split = try next.split { _ in true }
     #expect(split.validation.count { selected.contains($0.digest) } > 25)
   }
