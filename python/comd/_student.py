@@ -104,7 +104,7 @@ class Student:
 
     # A file object is also an iterable, of its lines. The first overload is the one that applies.
     @overload
-    def __call__(self, images: ImageInput) -> Prediction: ...  # type: ignore[overload-overlap]
+    def __call__(self, images: ImageInput) -> Prediction: ...
     @overload
     def __call__(self, images: Iterable[ImageInput]) -> list[Prediction]: ...
     def __call__(self, images: Any) -> Prediction | list[Prediction]:
