@@ -13,7 +13,7 @@ FOLDER is `all` of its 6,000 images, or 1,500 of them: `balanced` (no class has 
 
 The first run computes the features of all images; the others reuse them, but no answer. Each result
 is appended to labeling.jsonl. Without a RUN, docs/labeling.md and its plot are updated.
---scores writes the scores of the last student in --work, which `CertificateTests` replays.
+--scores writes the scores of the last student in --work, which `CertificateSimulationTests` uses.
 """
 
 import argparse

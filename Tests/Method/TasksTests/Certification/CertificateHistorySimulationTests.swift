@@ -215,7 +215,7 @@ extension SimulatedLabeling {
 }
 
 @Suite("Certificates, over a history of reruns")
-struct CertificateHistoryTests {
+struct CertificateHistorySimulationTests {
   private static let seeds = 300
   /// A risk of 10 %, and three standard errors.
   private static let falseMax = 45

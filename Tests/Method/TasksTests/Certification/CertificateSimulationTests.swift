@@ -62,7 +62,7 @@ extension SimulatedLabeling {
 }
 
 @Suite("The certificate of a folder, in simulation")
-struct CertificateTests {
+struct CertificateSimulationTests {
   @Test("is false no more often than it says, on a real student's scores", arguments: [0.95, 0.98])
   func storedScores(agreement: Double) async throws {
     let folders: [(name: String, noise: Double, kept: (Int) -> Double)] = [
