@@ -13,7 +13,8 @@ RUFF := $(VENV)-lint/bin/ruff
 # Without the packages of that environment, the tests that need them are skipped.
 TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || echo python3)
 # A package of its own. With the same flags and build folder, it reuses the compiled library.
-BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build
+# It must not reuse the build plan that `make build` has left there, which lacks the example.
+BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build --disable-build-manifest-caching
 TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
@@ -78,13 +79,13 @@ $(VENV)-%/ready: scripts/requirements/%.txt
 	@touch $@
 
 lint: $(VENV)-lint/ready ## check the formatting of Swift and Python, and lint both
-	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict
+	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict Examples/extending
 	$(RUFF) format --check
 	$(RUFF) check
 	$(VENV)-lint/bin/mypy --strict --ignore-missing-imports --cache-dir .build/mypy python/comd
 
 format: $(VENV)-lint/ready ## format the Swift and Python sources
-	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict
+	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict Examples/extending
 	$(RUFF) check --select I --fix
 	$(RUFF) format
 

@@ -27,20 +27,28 @@ let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration:
 /// For what computes with weights: its tests would take minutes in a debug build otherwise.
 let optimized: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
 
+/// The folder of a module: `Domain` for `ComdDomain`, and `CImages` for `CComdImages`. Module names
+/// have the prefix because SwiftPM requires them to be unique among all packages of a program.
+func folder(of module: String) -> String {
+  module.hasPrefix("CComd") ? "C" + module.dropFirst(5) : String(module.dropFirst(4))
+}
+
 /// A module in the folder `Sources/AREA/NAME`.
 func module(
   _ area: String, _ name: String, _ dependencies: [Target.Dependency] = [],
   settings: [SwiftSetting] = strict
 ) -> Target {
   .target(
-    name: name, dependencies: dependencies, path: "Sources/\(area)/\(name)",
+    name: name, dependencies: dependencies, path: "Sources/\(area)/\(folder(of: name))",
     swiftSettings: settings)
 }
 
 /// A module that is an area of its own, in the folder `Sources/NAME`.
 func module(_ name: String, _ dependencies: [Target.Dependency], settings: [SwiftSetting]) -> Target
 {
-  .target(name: name, dependencies: dependencies, swiftSettings: settings)
+  .target(
+    name: name, dependencies: dependencies, path: "Sources/\(folder(of: name))",
+    swiftSettings: settings)
 }
 
 /// A module in C.
@@ -49,7 +57,7 @@ func cModule(
   settings: [CSetting] = fastC
 ) -> Target {
   .target(
-    name: name, path: "Sources/\(area)/\(name)", exclude: exclude, cSettings: settings,
+    name: name, path: "Sources/\(area)/\(folder(of: name))", exclude: exclude, cSettings: settings,
     linkerSettings: libraries.map { .linkedLibrary($0) })
 }
 
@@ -58,8 +66,10 @@ func tests(
   _ area: String, _ name: String, _ dependencies: [Target.Dependency] = [],
   settings: [SwiftSetting] = strict + unoptimized
 ) -> Target {
-  .testTarget(
-    name: name + "Tests", dependencies: [.byName(name: name)] + dependencies,
+  let isForDevelopment = ["TestSupport", "ShapesTraining"].contains(name)
+  let tested = Target.Dependency.byName(name: isForDevelopment ? name : "Comd" + name)
+  return .testTarget(
+    name: name + "Tests", dependencies: [tested] + dependencies,
     path: "Tests/\(area)/\(name)Tests", swiftSettings: settings)
 }
 
@@ -70,7 +80,7 @@ let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioHTTP = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
-/// Only SwiftNIO imports it. The program names it to pin its version.
+/// Only SwiftNIO imports it. The program names it to set its lowest version.
 let atomics = Target.Dependency.product(name: "Atomics", package: "swift-atomics")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
@@ -82,185 +92,218 @@ let package = Package(
     .executable(name: "hostile-peer", targets: ["HostilePeer"]),
     .library(name: "Comd", targets: ["Comd"]),
     // For Fuzz/, a package of its own because a fuzzer brings its own main.
-    .library(name: "ChatServer", targets: ["ChatServer"]),
-    .library(name: "Endpoints", targets: ["Endpoints"]),
-    .library(name: "Formats", targets: ["Formats"]),
-    .library(name: "HTTP", targets: ["HTTP"]),
-    .library(name: "HTTPClient", targets: ["HTTPClient"]),
-    .library(name: "Journal", targets: ["Journal", "Distillation", "Tasks"]),
-    .library(name: "WireFormat", targets: ["WireFormat"]),
+    .library(name: "ComdChatServer", targets: ["ComdChatServer"]),
+    .library(name: "ComdEndpoints", targets: ["ComdEndpoints"]),
+    .library(name: "ComdFormats", targets: ["ComdFormats"]),
+    .library(name: "ComdHTTP", targets: ["ComdHTTP"]),
+    .library(name: "ComdHTTPClient", targets: ["ComdHTTPClient"]),
+    .library(name: "ComdWireFormat", targets: ["ComdWireFormat"]),
   ],
   dependencies: [
-    .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
-    .package(url: "https://github.com/apple/swift-atomics", exact: "1.3.0"),
-    .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
-    .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
-    .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
-    .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
+    .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+    .package(url: "https://github.com/apple/swift-atomics", from: "1.3.0"),
+    .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
+    .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
+    .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+    .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
   ],
   targets: [
     // What all others share.
-    module("Common", "ModelTypes"),
-    module("Common", "Domain", ["ModelTypes"]),
-    module("Common", "Locks"),
-    module("Common", "Locations"),
-    module("Common", "Executors", ["Locks"]),
-    module("Common", "JSON", settings: strict + optimized),
-    module("Common", "Schemas", ["JSON"], settings: strict + optimized),
-    module("Common", "BlobStore", ["Domain", "Locks", "COpenSSL"]),
+    module("Common", "ComdModelTypes"),
+    module("Common", "ComdDomain", ["ComdModelTypes"]),
+    module("Common", "ComdLocks"),
+    module("Common", "ComdLocations"),
+    module("Common", "ComdExecutors", ["ComdLocks"]),
+    module("Common", "ComdJSON", settings: strict + optimized),
+    module("Common", "ComdSchemas", ["ComdJSON"], settings: strict + optimized),
+    module("Common", "ComdBlobStore", ["ComdDomain", "ComdLocks", "CComdOpenSSL"]),
 
     // Reads and validates `cluster.yaml`.
     module(
-      "Settings",
+      "ComdSettings",
       [
-        "Domain", "ChatTemplates", "Distillation", "Formats", "Locations", "Schemas", "Tasks", yams,
+        "ComdDomain", "ComdChatTemplates", "ComdDistillation", "ComdFormats", "ComdLocations",
+        "ComdSchemas", "ComdTasks", yams,
       ],
       settings: strict + unoptimized),
 
     // The paper as pure functions, readers of users' datasets, the scorers.
-    module("Method", "Distillation", ["Domain", "ChatTemplates"]),
-    module("Method", "Datasets", ["Domain", "BlobStore", "Formats", "JSON"]),
+    module("Method", "ComdDistillation", ["ComdDomain", "ComdChatTemplates"]),
+    module("Method", "ComdDatasets", ["ComdDomain", "ComdBlobStore", "ComdFormats", "ComdJSON"]),
     module(
-      "Method", "Tasks",
+      "Method", "ComdTasks",
       [
-        "ChatTemplates", "Distillation", "Domain", "Formats", "JSON", "ModelTypes", "Schemas",
+        "ComdChatTemplates", "ComdDistillation", "ComdDomain", "ComdFormats", "ComdJSON",
+        "ComdModelTypes", "ComdSchemas",
       ], settings: strict + optimized),
-    module("Method", "Probing", ["Kernels"], settings: strict + optimized),
-    module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
+    module("Method", "ComdProbing", ["ComdKernels"], settings: strict + optimized),
+    module("Method", "ComdEvaluation", ["ComdDomain", "ComdDistillation", "ComdDatasets"]),
 
     // The wire format and its transports.
-    module("Protocol", "ExchangePlan", ["Domain"], settings: strict + inlined),
-    cModule("Protocol", "CProtocol", libraries: ["protobuf-c"]),
-    module("Protocol", "WireFormat", ["Domain", "CProtocol"], settings: unsafeModule),
+    module("Protocol", "ComdExchangePlan", ["ComdDomain"], settings: strict + inlined),
+    cModule("Protocol", "CComdProtocol", libraries: ["protobuf-c"]),
+    module("Protocol", "ComdWireFormat", ["ComdDomain", "CComdProtocol"], settings: unsafeModule),
     module(
-      "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
+      "Protocol", "ComdTransport", ["ComdLocks", "CComdZeroMQ", "CComdOpenFiles", "CComdOpenSSL"],
       settings: unsafeModule),
-    module("Protocol", "HTTP", ["COpenFiles", nioCore, nioHTTP, nioPosix], settings: unsafeModule),
-    module("Protocol", "HTTPClient", ["CCurl", "Locations", "Locks"], settings: unsafeModule),
+    module(
+      "Protocol", "ComdHTTP", ["CComdOpenFiles", nioCore, nioHTTP, nioPosix], settings: unsafeModule
+    ),
+    module(
+      "Protocol", "ComdHTTPClient", ["CComdCurl", "ComdLocations", "ComdLocks"],
+      settings: unsafeModule),
 
     // Models, from file to logits to gradients.
-    cModule("Engine", "CKernels"),
+    cModule("Engine", "CComdKernels"),
     cModule(
-      "Engine", "CImages", libraries: ["gif", "jpeg", "png", "tiff", "webp", "z"],
+      "Engine", "CComdImages", libraries: ["gif", "jpeg", "png", "tiff", "webp", "z"],
       settings: fastC + [.unsafeFlags(["-ftrivial-auto-var-init=zero"])]),
     module(
-      "Engine", "Kernels", ["ModelTypes", "CKernels", "COpenBLAS"],
+      "Engine", "ComdKernels", ["ComdModelTypes", "CComdKernels", "CComdOpenBLAS"],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Formats", ["ModelTypes", "CImages", "JSON", "Locks", heap],
+      "Engine", "ComdFormats", ["ComdModelTypes", "CComdImages", "ComdJSON", "ComdLocks", heap],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks", "Schemas"],
+      "Engine", "ComdTransformer",
+      ["ComdModelTypes", "ComdKernels", "ComdFormats", "ComdLocks", "ComdSchemas"],
       settings: strict + optimized),
-    module("Engine", "ChatTemplates", ["Domain"]),
+    module("Engine", "ComdChatTemplates", ["ComdDomain"]),
     module(
-      "Engine", "PromptEncoding",
-      ["Domain", "ChatTemplates", "Formats", "Kernels", "Locks", "Schemas", "Transformer"]),
+      "Engine", "ComdPromptEncoding",
+      [
+        "ComdDomain", "ComdChatTemplates", "ComdFormats", "ComdKernels", "ComdLocks", "ComdSchemas",
+        "ComdTransformer",
+      ]),
     module(
-      "Engine", "Inference",
-      ["Domain", "Executors", "Formats", "Kernels", "PromptEncoding", "Schemas", "Transformer"]),
+      "Engine", "ComdInference",
+      [
+        "ComdDomain", "ComdExecutors", "ComdFormats", "ComdKernels", "ComdPromptEncoding",
+        "ComdSchemas", "ComdTransformer",
+      ]),
     module(
-      "Engine", "Hub",
-      ["Domain", "BlobStore", "Formats", "HTTPClient", "Locations", "Locks", "COpenSSL"],
+      "Engine", "ComdHub",
+      [
+        "ComdDomain", "ComdBlobStore", "ComdFormats", "ComdHTTPClient", "ComdLocations",
+        "ComdLocks", "CComdOpenSSL",
+      ],
       settings: strict + unoptimized),
     module(
-      "Engine", "Endpoints",
-      ["Domain", "Formats", "Executors", "HTTPClient", "JSON", "Locations", "Locks", "Schemas"],
+      "Engine", "ComdEndpoints",
+      [
+        "ComdDomain", "ComdFormats", "ComdExecutors", "ComdHTTPClient", "ComdJSON", "ComdLocations",
+        "ComdLocks", "ComdSchemas",
+      ],
       settings: unsafeModule),
     module(
-      "Engine", "ChatServer",
+      "Engine", "ComdChatServer",
       [
-        "Domain", "ChatTemplates", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
-        "PromptEncoding", "Inference", "HTTP", "JSON", "Locks", "Schemas",
+        "ComdDomain", "ComdChatTemplates", "ComdBlobStore", "ComdModelTypes", "ComdFormats",
+        "ComdKernels", "ComdTransformer",
+        "ComdPromptEncoding", "ComdInference", "ComdHTTP", "ComdJSON", "ComdLocks", "ComdSchemas",
       ], settings: strict + unoptimized),
 
     // Scheduling and storage.
     module(
-      "Coordinator", "CoordinatorCore",
-      ["Domain", "ChatTemplates", "Distillation", "ExchangePlan", heap],
+      "Coordinator", "ComdCoordinatorCore",
+      ["ComdDomain", "ComdExchangePlan", heap],
       settings: strict + inlined),
     module(
-      "Coordinator", "Journal",
-      ["Domain", "Distillation", "CoordinatorCore", "WireFormat", "CZlib"],
-      settings: unsafeModule),
-    module(
-      "Coordinator", "Store",
-      ["Domain", "BlobStore", "WireFormat", "Executors", "Locks", "Tasks", "CSQLite"]),
-    module(
-      "Coordinator", "CoordinatorRuntime",
+      "Coordinator", "ComdStore",
       [
-        "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "WireFormat", "Journal",
-        "Transport", "Store",
-        "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", logging,
+        "ComdDomain", "ComdDistillation", "ComdBlobStore", "ComdWireFormat", "ComdExecutors",
+        "ComdLocks", "ComdTasks",
+        "CComdSQLite",
+      ]),
+    module(
+      "Coordinator", "ComdCoordinatorRuntime",
+      [
+        "ComdBlobStore", "ComdCoordinatorCore", "ComdDatasets", "ComdDomain", "ComdEndpoints",
+        "ComdExecutors", "ComdFormats", "ComdLocations", "ComdLocks", "ComdSettings", "ComdStore",
+        "ComdTransport", "ComdWireFormat", logging,
       ]),
 
-    // What each recipe reads and writes, and the choice between them.
+    // The methods of distillation, with what they read and write.
     module(
-      "RecipeFiles",
+      "ComdRecipes",
       [
-        "BlobStore", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
-        "Executors", "Formats", "Inference", "Kernels", "Locations", "Probing", "PromptEncoding",
-        "Schemas", "Settings", "Store", "Tasks", "Transformer", logging,
+        "ComdBlobStore", "ComdChatTemplates", "ComdCoordinatorCore", "ComdCoordinatorRuntime",
+        "ComdDatasets", "ComdDistillation", "ComdDomain", "ComdEvaluation", "ComdExecutors",
+        "ComdFormats", "ComdInference", "ComdKernels", "ComdLocations", "ComdLocks", "ComdProbing",
+        "ComdPromptEncoding", "ComdSchemas", "ComdSettings", "ComdStore", "ComdTasks",
+        "ComdTransformer", "ComdWireFormat", logging,
       ], settings: strict),
 
     // The dashboard's files are built into the program.
-    cModule("Coordinator", "CPages", exclude: ["files"]),
+    cModule("Coordinator", "CComdPages", exclude: ["files"]),
     module(
-      "Coordinator", "Dashboard",
+      "Coordinator", "ComdDashboard",
       [
-        "CoordinatorRuntime", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings",
-        "Store",
+        "ComdCoordinatorRuntime", "ComdCoordinatorCore", "CComdPages", "ComdDomain", "ComdHTTP",
+        "ComdLocks", "ComdSettings",
+        "ComdStore",
       ],
       settings: unsafeModule + unoptimized),
 
     // Generation, a training step, the cache.
-    module("Worker", "WorkerCore", ["Domain", "ExchangePlan"], settings: strict + inlined),
     module(
-      "Worker", "WorkerRuntime",
+      "Worker", "ComdWorkerCore", ["ComdDomain", "ComdExchangePlan"], settings: strict + inlined),
+    module(
+      "Worker", "ComdWorkerRuntime",
       [
-        "Domain", "ChatTemplates", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat",
-        "Transport",
-        "Settings", "BlobStore", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
-        "PromptEncoding", "Endpoints", "Inference", "Locations", "Locks", logging,
+        "ComdDomain", "ComdChatTemplates", "ComdDistillation", "ComdWorkerCore", "ComdExchangePlan",
+        "ComdWireFormat",
+        "ComdTransport",
+        "ComdSettings", "ComdBlobStore", "ComdModelTypes", "ComdTransformer", "ComdFormats",
+        "ComdKernels", "ComdExecutors",
+        "ComdPromptEncoding", "ComdEndpoints", "ComdInference", "ComdLocations", "ComdLocks",
+        logging,
       ]),
 
     // The built-in example world.
-    cModule("Shapes", "CShapesModels"),
+    cModule("Shapes", "CComdShapesModels"),
     .target(
-      name: "Shapes", dependencies: ["Domain", "ChatTemplates", "Formats", "CShapesModels"],
-      exclude: ["CShapesModels"], swiftSettings: strict),
+      name: "ComdShapes",
+      dependencies: ["ComdDomain", "ComdChatTemplates", "ComdFormats", "CComdShapesModels"],
+      path: "Sources/Shapes", exclude: ["CShapesModels"], swiftSettings: strict),
 
     // The system's libraries.
-    cModule("System", "COpenBLAS"),
-    cModule("System", "COpenFiles"),
-    cModule("System", "COpenSSL", libraries: ["crypto"]),
-    cModule("System", "CCurl", libraries: ["curl"]),
-    .systemLibrary(name: "CZeroMQ", path: "Sources/System/CZeroMQ"),
-    .systemLibrary(name: "CSQLite", path: "Sources/System/CSQLite"),
-    .systemLibrary(name: "CZlib", path: "Sources/System/CZlib"),
+    cModule("System", "CComdOpenBLAS"),
+    cModule("System", "CComdOpenFiles"),
+    cModule("System", "CComdOpenSSL", libraries: ["crypto"]),
+    cModule("System", "CComdCurl", libraries: ["curl"]),
+    .systemLibrary(name: "CComdZeroMQ", path: "Sources/System/CZeroMQ"),
+    .systemLibrary(name: "CComdSQLite", path: "Sources/System/CSQLite"),
 
     // The library: students, predictions and runs.
-    module(
-      "Comd",
-      [
-        "BlobStore", "ChatTemplates", "CoordinatorCore", "CoordinatorRuntime", "Datasets",
-        "Distillation", "Domain", "Endpoints", "Evaluation", "Executors", "Formats", "HTTPClient",
-        "Hub", "Inference", "JSON", "Kernels", "Locations", "Locks", "ModelTypes", "PromptEncoding",
-        "RecipeFiles", "Schemas", "Settings", "Store", "Tasks", "Transformer", "Transport",
-        "WireFormat", "WorkerRuntime", logging,
-      ], settings: strict),
+    .target(
+      name: "Comd",
+      dependencies: [
+        "ComdBlobStore", "ComdChatTemplates", "ComdCoordinatorCore", "ComdCoordinatorRuntime",
+        "ComdDatasets",
+        "ComdDistillation", "ComdDomain", "ComdEndpoints", "ComdEvaluation", "ComdExecutors",
+        "ComdFormats", "ComdHTTPClient",
+        "ComdHub", "ComdInference", "ComdJSON", "ComdKernels", "ComdLocations", "ComdLocks",
+        "ComdModelTypes", "ComdPromptEncoding",
+        "ComdRecipes", "ComdSchemas", "ComdSettings", "ComdStore", "ComdTasks", "ComdTransformer",
+        "ComdTransport",
+        "ComdWireFormat", "ComdWorkerRuntime", logging,
+      ], swiftSettings: strict),
 
     .target(
       name: "CommandLineTool",
       dependencies: [
-        "Comd", "Inference",
-        "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
-        "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
-        "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "JSON", "Schemas", "Tasks", "RecipeFiles",
-        "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locations", "Locks",
-        "COpenFiles", arguments,
+        "Comd", "ComdInference",
+        "ComdDomain", "ComdChatTemplates", "ComdDistillation", "ComdExchangePlan",
+        "ComdCoordinatorCore", "ComdWireFormat",
+        "ComdTransport", "ComdStore", "ComdSettings", "ComdBlobStore", "ComdModelTypes",
+        "ComdKernels", "ComdFormats",
+        "ComdTransformer", "ComdCoordinatorRuntime", "ComdWorkerRuntime", "ComdDatasets",
+        "ComdEvaluation", "ComdExecutors",
+        "ComdPromptEncoding", "ComdJSON", "ComdSchemas", "ComdTasks", "ComdRecipes",
+        "ComdChatServer", "ComdDashboard", "ComdEndpoints", "ComdHTTPClient", "ComdHub",
+        "ComdShapes", "ComdLocations", "ComdLocks",
+        "CComdOpenFiles", arguments,
         logging,
       ],
       path: "Sources/CommandLine", exclude: ["Main"], swiftSettings: strict + unoptimized),
@@ -271,175 +314,212 @@ let package = Package(
     // For people who work on comd: `make build` compiles none of it.
     .target(
       name: "Simulation",
-      dependencies: [
-        "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore",
-      ],
+      dependencies: ["ComdDomain", "ComdExchangePlan", "ComdCoordinatorCore", "ComdWorkerCore"],
       path: "Development/Simulation", swiftSettings: strict),
     .target(
-      name: "ModelTools", dependencies: ["ModelTypes", "Formats", "Kernels", "Transformer"],
+      name: "ModelTools",
+      dependencies: ["ComdModelTypes", "ComdFormats", "ComdKernels", "ComdTransformer"],
       path: "Development/ModelTools", swiftSettings: strict + optimized),
     .target(
       name: "ShapesTraining",
       dependencies: [
-        "Domain", "ChatTemplates", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels",
-        "ModelTools", "Transformer",
+        "ComdDomain", "ComdChatTemplates", "ComdDistillation", "ComdShapes", "ComdModelTypes",
+        "ComdFormats", "ComdKernels",
+        "ModelTools", "ComdTransformer",
       ],
       path: "Development/ShapesTraining", swiftSettings: strict),
     .target(
       name: "Measurements",
       dependencies: [
-        "CoordinatorRuntime", "CoordinatorCore", "Distillation", "Domain", "ChatTemplates",
-        "ExchangePlan",
-        "Executors",
-        "Formats", "BlobStore", "Kernels", "PromptEncoding", "WireFormat", "Store", "Transformer",
-        "ModelTools", "Transport", "WorkerRuntime", logging,
+        "ComdCoordinatorRuntime", "ComdCoordinatorCore", "ComdDistillation", "ComdDomain",
+        "ComdChatTemplates",
+        "ComdExchangePlan",
+        "ComdExecutors",
+        "ComdFormats", "ComdBlobStore", "ComdKernels", "ComdPromptEncoding", "ComdWireFormat",
+        "ComdStore", "ComdTransformer",
+        "ModelTools", "ComdTransport", "ComdWorkerRuntime", logging,
       ],
       path: "Development/Measurements", swiftSettings: strict),
     .executableTarget(
       name: "DeveloperTool",
       dependencies: [
-        "Comd", "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
-        "ChatTemplates", "Executors", "PromptEncoding",
-        "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
-        "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
-        "ExchangePlan", "ModelTools", "WorkerRuntime", "Locks", arguments,
+        "Comd", "CommandLineTool", "ComdCoordinatorRuntime", "ComdDatasets", "ComdDistillation",
+        "ComdDomain",
+        "ComdChatTemplates", "ComdExecutors", "ComdPromptEncoding",
+        "ComdFormats", "ComdBlobStore", "ComdKernels", "ComdModelTypes", "ComdWireFormat",
+        "ComdSettings", "ShapesTraining",
+        "Measurements", "ComdCoordinatorCore", "Simulation", "ComdStore", "ComdTransformer",
+        "ComdTransport",
+        "ComdExchangePlan", "ModelTools", "ComdWorkerRuntime", "ComdLocks", arguments,
       ],
       path: "Development/DeveloperTool", swiftSettings: strict + unoptimized),
 
     // What tests of several modules use.
     .target(
-      name: "TestSupport", dependencies: ["Domain", "Executors", "Locks"],
+      name: "TestSupport", dependencies: ["ComdDomain", "ComdExecutors", "ComdLocks"],
       path: "Tests/Support/TestSupport",
       swiftSettings: strict),
     .target(
       name: "ClusterFixtures",
       dependencies: [
-        "ModelTypes", "Formats", "Kernels", "ModelTools", "Shapes", "ShapesTraining", "Transformer",
+        "ComdModelTypes", "ComdFormats", "ComdKernels", "ModelTools", "ComdShapes",
+        "ShapesTraining", "ComdTransformer", "ComdLocks", logging,
       ],
       path: "Tests/Support/ClusterFixtures", swiftSettings: strict),
     .target(
-      name: "RandomMessages", dependencies: ["TestSupport", "Domain", "WireFormat"],
+      name: "RandomMessages", dependencies: ["TestSupport", "ComdDomain", "ComdWireFormat"],
       path: "Tests/Support/RandomMessages", swiftSettings: strict),
     // For scripts/hostile.py.
     .executableTarget(
       name: "HostilePeer",
       dependencies: [
-        "RandomMessages", "TestSupport", "Domain", "Kernels", "WireFormat", "Transport",
+        "RandomMessages", "TestSupport", "ComdDomain", "ComdKernels", "ComdWireFormat",
+        "ComdTransport",
       ],
       path: "Tests/Support/HostilePeer", swiftSettings: strict),
     tests("Support", "TestSupport"),
 
     tests("Common", "Domain", ["TestSupport"]),
     tests("Common", "Locations", ["TestSupport"]),
-    tests("Common", "Schemas", ["JSON", "ModelTypes"]),
-    tests("Common", "BlobStore", ["TestSupport", "Domain"]),
+    tests("Common", "Schemas", ["ComdJSON", "ComdModelTypes"]),
+    tests("Common", "BlobStore", ["TestSupport", "ComdDomain"]),
     .testTarget(
       name: "SettingsTests",
       dependencies: [
-        "Settings", "TestSupport", "Domain", "ChatTemplates", "Distillation", "Tasks",
+        "ComdSettings", "TestSupport", "ComdDomain", "ComdChatTemplates", "ComdDistillation",
+        "ComdTasks",
       ],
       swiftSettings: strict + unoptimized),
-    tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
-    tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
+    tests("Method", "Distillation", ["TestSupport", "ComdDomain", "ComdChatTemplates"]),
+    tests("Method", "Datasets", ["TestSupport", "ComdDomain", "ComdBlobStore"]),
     tests(
       "Method", "Tasks",
-      ["TestSupport", "Domain", "Formats", "Kernels", "ModelTypes", "Probing", "Schemas"]),
-    tests("Method", "Probing", ["Kernels", "ModelTypes"]),
-    tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
-    tests("Protocol", "ExchangePlan", ["Domain"]),
-    tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
-    tests("Protocol", "Transport", ["TestSupport", "COpenFiles", "COpenSSL"]),
+      [
+        "TestSupport", "ComdDistillation", "ComdDomain", "ComdFormats", "ComdKernels",
+        "ComdModelTypes", "ComdProbing", "ComdSchemas",
+      ]),
+    tests("Method", "Probing", ["ComdKernels", "ComdModelTypes"]),
+    tests(
+      "Method", "Evaluation", ["TestSupport", "ComdDomain", "ComdDistillation", "ComdDatasets"]),
+    tests("Protocol", "ExchangePlan", ["ComdDomain"]),
+    tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "ComdDomain"]),
+    tests("Protocol", "Transport", ["TestSupport", "CComdOpenFiles", "CComdOpenSSL"]),
     tests("Protocol", "HTTP", ["TestSupport", nioCore, nioEmbedded]),
     // Their naive twins compute a lot.
-    tests("Engine", "Kernels", ["TestSupport", "ModelTypes"], settings: strict),
-    tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
+    tests("Engine", "Kernels", ["TestSupport", "ComdModelTypes"], settings: strict),
+    tests("Engine", "Formats", ["TestSupport", "ComdModelTypes", "ComdJSON"]),
     tests(
       "Engine", "Transformer",
       [
-        "TestSupport", "ModelTypes", "Kernels", "Formats", "JSON", "Locks", "ModelTools", "Schemas",
+        "TestSupport", "ComdModelTypes", "ComdKernels", "ComdFormats", "ComdJSON", "ComdLocks",
+        "ModelTools", "ComdSchemas",
       ]),
     tests(
       "Engine", "PromptEncoding",
       [
-        "TestSupport", "ClusterFixtures", "Domain", "Formats", "BlobStore",
-        "ChatTemplates", "Locks", "Transformer",
+        "TestSupport", "ClusterFixtures", "ComdDomain", "ComdFormats", "ComdBlobStore",
+        "ComdChatTemplates", "ComdLocks", "ComdTransformer",
       ]),
     tests(
       "Engine", "Inference",
       [
-        "BlobStore", "ClusterFixtures", "Domain", "Formats", "Kernels", "Locks", "TestSupport",
-        "Transformer",
+        "ComdBlobStore", "ClusterFixtures", "ComdDomain", "ComdFormats", "ComdKernels", "ComdLocks",
+        "TestSupport",
+        "ComdTransformer",
       ]),
-    tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
+    tests("Engine", "ChatTemplates", ["TestSupport", "ComdDomain"]),
     tests(
       "Engine", "Endpoints",
-      ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors", "Locks"]),
+      ["TestSupport", "ComdDomain", "ComdFormats", "ComdHTTPClient", "ComdExecutors", "ComdLocks"]),
     tests(
       "Engine", "ChatServer",
       [
-        "ClusterFixtures", "Domain", "ChatTemplates", "Endpoints", "Formats", "Kernels",
-        "Inference", "ModelTools", "PromptEncoding", "TestSupport", "Transformer",
+        "ClusterFixtures", "ComdDomain", "ComdChatTemplates", "ComdEndpoints", "ComdFormats",
+        "ComdKernels",
+        "ComdInference", "ModelTools", "ComdPromptEncoding", "TestSupport", "ComdTransformer",
       ]),
     tests(
       "Coordinator", "CoordinatorCore",
-      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "Tasks"]),
-    tests(
-      "Coordinator", "Journal",
-      [
-        "TestSupport", "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "Simulation",
-        "Tasks",
-      ]),
+      ["TestSupport", "ComdDomain", "ComdExchangePlan"]),
     tests(
       "Coordinator", "Store",
-      ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Locks", "Simulation"]),
+      [
+        "TestSupport", "ComdDomain", "ComdBlobStore", "ComdDistillation", "ComdLocks",
+        "ComdTasks", "Simulation",
+      ]),
     tests(
       "Coordinator", "CoordinatorRuntime",
       [
-        "TestSupport", "ClusterFixtures", "Datasets", "Domain", "ChatTemplates", "Distillation",
-        "Formats",
-        "PromptEncoding", "CoordinatorCore", "Settings", "Store", "WireFormat", "Journal",
-        "Transport",
-        "BlobStore", "WorkerRuntime", "Locks", "RecipeFiles", "Tasks", logging,
+        "TestSupport", "ClusterFixtures", "ComdBlobStore", "ComdChatTemplates",
+        "ComdCoordinatorCore", "ComdDatasets", "ComdDomain", "ComdLocks", "ComdPromptEncoding",
+        "ComdSettings", "ComdStore", "ComdTransport", "ComdWireFormat", "ComdWorkerRuntime",
+        logging,
       ]),
     tests(
       "Coordinator", "Dashboard",
-      ["TestSupport", "CoordinatorRuntime", "CoordinatorCore", "Domain", "Locks", "Settings"]),
-    tests("Worker", "WorkerCore", ["TestSupport", "Domain", "ExchangePlan"]),
+      [
+        "TestSupport", "ComdCoordinatorRuntime", "ComdCoordinatorCore", "ComdDomain", "ComdLocks",
+        "ComdSettings",
+      ]),
+    .testTarget(
+      name: "RecipesTests",
+      dependencies: [
+        "ComdRecipes", "TestSupport", "ClusterFixtures", "ComdBlobStore", "ComdChatTemplates",
+        "ComdCoordinatorCore", "ComdCoordinatorRuntime", "ComdDatasets", "ComdDistillation",
+        "ComdDomain", "ComdFormats", "ComdLocks", "ComdPromptEncoding", "ComdSettings", "ComdStore",
+        "ComdTasks", "ComdTransport", "ComdWireFormat", "ComdWorkerRuntime", logging,
+      ],
+      swiftSettings: strict + unoptimized),
+    tests("Worker", "WorkerCore", ["TestSupport", "ComdDomain", "ComdExchangePlan"]),
     tests(
       "Worker", "WorkerRuntime",
       [
-        "TestSupport", "ClusterFixtures", "Domain", "WorkerCore", "ExchangePlan", "WireFormat",
-        "Transport", "BlobStore", "Transformer", "Kernels", "Executors", "Measurements", logging,
+        "TestSupport", "ClusterFixtures", "ComdDomain", "ComdWorkerCore", "ComdExchangePlan",
+        "ComdWireFormat",
+        "ComdTransport", "ComdBlobStore", "ComdTransformer", "ComdKernels", "ComdExecutors",
+        "Measurements", logging,
       ]),
-    tests("Shapes", "Shapes", ["TestSupport", "Domain", "ShapesTraining"]),
+    tests("Shapes", "Shapes", ["TestSupport", "ComdDomain", "ShapesTraining"]),
     tests(
       "Shapes", "ShapesTraining",
-      ["TestSupport", "Domain", "Distillation", "Shapes", "Formats", "Kernels", "Transformer"]),
+      [
+        "TestSupport", "ComdDomain", "ComdDistillation", "ComdShapes", "ComdFormats", "ComdKernels",
+        "ComdTransformer",
+      ]),
     .testTarget(
       name: "SimulationTests",
-      dependencies: [
-        "Simulation", "CoordinatorCore", "Distillation", "Domain", "ExchangePlan", "Tasks",
-      ],
+      dependencies: ["Simulation", "ComdCoordinatorCore", "ComdDomain", "ComdExchangePlan"],
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "ComdTests",
       dependencies: [
-        "Comd", "Domain", "Formats", "Locks", "RecipeFiles", "Settings", "Shapes", "Tasks",
+        "Comd", "ComdDomain", "ComdFormats", "ComdLocks", "ComdRecipes", "ComdSettings",
+        "ComdShapes", "ComdTasks",
         "TestSupport",
       ],
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "CommandLineTests",
       dependencies: [
-        "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "JSON",
-        "Domain",
-        "ChatTemplates",
-        "BlobStore",
-        "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
-        "Shapes", "Datasets", "HTTPClient", "RecipeFiles", "Tasks",
-        "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", "ModelTools",
+        "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "ComdCoordinatorRuntime",
+        "ComdJSON",
+        "ComdDomain",
+        "ComdChatTemplates",
+        "ComdBlobStore",
+        "ComdWireFormat", "ComdSettings", "ComdStore", "ComdTransport", "ComdFormats",
+        "ComdKernels", "ComdTransformer",
+        "ComdShapes", "ComdDatasets", "ComdHTTPClient", "ComdRecipes", "ComdTasks",
+        "ComdCoordinatorCore", "CComdSQLite", "DeveloperTool", "ComdHub", "ComdLocks", "Main",
+        "ModelTools",
         arguments, logging,
       ], swiftSettings: strict + unoptimized),
+    // The examples of docs/extending.md.
+    .testTarget(
+      name: "ExtendingTests",
+      dependencies: [
+        "Comd", "ComdCoordinatorRuntime", "ComdDistillation", "ComdDomain", "ComdRecipes",
+        "ComdSettings", "ComdShapes", "ComdStore", "ComdTasks", "TestSupport", logging,
+      ], path: "Examples/extending", swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),
   ]
@@ -449,10 +529,10 @@ let package = Package(
 // seen. They are linked into nothing, and need `-enable-testing`, which a plain build has not.
 if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   let modules: KeyValuePairs<String, [Target.Dependency]> = [
-    "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
-    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal", "Distillation", "Tasks"],
-    "HTTP": ["HTTP", nioCore, nioEmbedded],
-    "Chat": ["ChatServer", "Endpoints", "HTTPClient"],
+    "GGUF": ["ComdFormats"], "Safetensors": ["ComdFormats"], "Tokenizer": ["ComdFormats"],
+    "Images": ["ComdFormats"], "Wire": ["ComdWireFormat"],
+    "HTTP": ["ComdHTTP", nioCore, nioEmbedded],
+    "Chat": ["ComdChatServer", "ComdEndpoints", "ComdHTTPClient"],
   ]
   package.targets += modules.map { name, dependencies in
     .target(

@@ -6,12 +6,10 @@ run: comd                    # a name made of letters, digits, '.', '_' and '-'
 
 # The coordinator's addresses. Port 0 picks a free port; `dashboard: none` disables it.
 # control carries jobs and heartbeats, bulk carries files.
-# journal: maximum size of the event log that `comd replay` reads, or none.
 coordinator:
   control: tcp://*:7700
   bulk: tcp://*:7701
   dashboard: 127.0.0.1:7780
-  journal: 4GiB
 
 # path: a Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
 # chat_template: own (the model's own template), or a built-in one:
@@ -121,8 +119,6 @@ max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
 #   copy on every worker.
 # gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
 # gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
-# encoder_teacher: a model whose image tokens a shrunk student learns to reproduce, instead of
-#   captions: docs/models.md.
 pretrain:
   batch_size: 16
   learning_rate: 0.002

@@ -34,6 +34,7 @@ nav:
       - pixels.md
       - Batch inference: predict.md
       - Python and Swift: library.md
+      - The Python guide: python.md
       - serving.md
   - A labeled folder: labeling.md
   - Competitive distillation:
@@ -65,4 +66,5 @@ nav:
       - scheduling.md
       - generation.md
       - training-protocol.md
+      - extending.md
       - adding-a-model.md

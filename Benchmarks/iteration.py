@@ -37,8 +37,7 @@ TOP = HERE.parent
 STUDENT, TOWER = "HuggingFaceTB/SmolLM2-135M-Instruct", "facebook/dinov2-small"
 TEACHER = "Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf"
 PHASES = ["starting", "answering", "tuning", "assessing", "augmenting"]
-# Indexed by the purpose code in a run's database.
-PURPOSES = ["teacher", "student", "judge", "augmentor"]
+ROLES = ["teacher", "student", "judge", "augmentor"]
 
 
 def make_models(comd, work):
@@ -152,22 +151,24 @@ def requests_of(run, images):
     """The first iteration's requests and answers, by role."""
     with sqlite3.connect(run / "run.sqlite") as store:
         rows = store.execute(
-            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens,
+            """SELECT j.role, j.item, j.request, r.prompt_tokens,
                 length(r.tokens) / 4, r.text
             FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
-            JOIN instructions i ON i.id = j.instruction
-            WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
+            JOIN instructions i ON i.id = j.item
+            WHERE i.parent IS NULL AND (
+                j.array IN ('teacher answers', 'student answers 1', 'new instructions 1')
+                OR j.array GLOB 'judgments 1, *')
             ORDER BY j.id"""
         ).fetchall()
-    requests = {role: [] for role in PURPOSES}
-    for purpose, question, request, read, written, text in rows:
+    requests = {role: [] for role in ROLES}
+    for role, question, request, read, written, text in rows:
         asked = prompt_of(request, images) | {
             "question": question,
             "read": read,
             "written": written,
             "answer": text,
         }
-        requests[PURPOSES[purpose]].append(asked)
+        requests[role].append(asked)
     return requests
 
 
@@ -192,9 +193,7 @@ def run_pipeline(models, requests, folder):
 
 def tokens_of(requests):
     """Prompt and generated tokens of each phase, including cached ones."""
-    tokens = {
-        role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES
-    }
+    tokens = {role: sum(one["read"] + one["written"] for one in requests[role]) for role in ROLES}
     trained = sum(one["read"] for one in requests["student"]) + sum(
         one["written"] for one in requests["teacher"]
     )

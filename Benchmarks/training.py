@@ -103,7 +103,7 @@ class Training(launcher.Run):
         self.config.write_text(f"""
 run: training
 coordinator: {{ control: "tcp://127.0.0.1:{control}", bulk: "tcp://127.0.0.1:{bulk}",
-               dashboard: none, journal: none }}
+               dashboard: none }}
 models:
   teacher: {{ {models} }}
   student: {{ {models} }}

@@ -23,10 +23,10 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
   ],
   targets: [
-    fuzzer("FuzzGGUF", modules: "Formats"), fuzzer("FuzzSafetensors", modules: "Formats"),
-    fuzzer("FuzzTokenizer", modules: "Formats"), fuzzer("FuzzImages", modules: "Formats"),
-    fuzzer("FuzzWire", modules: "WireFormat"), fuzzer("FuzzJournal", modules: "Journal"),
-    fuzzer("FuzzHTTP", modules: "HTTP", nio: ["NIOCore", "NIOEmbedded"]),
-    fuzzer("FuzzChat", modules: "ChatServer", "Endpoints", "HTTPClient"),
+    fuzzer("FuzzGGUF", modules: "ComdFormats"), fuzzer("FuzzSafetensors", modules: "ComdFormats"),
+    fuzzer("FuzzTokenizer", modules: "ComdFormats"), fuzzer("FuzzImages", modules: "ComdFormats"),
+    fuzzer("FuzzWire", modules: "ComdWireFormat"),
+    fuzzer("FuzzHTTP", modules: "ComdHTTP", nio: ["NIOCore", "NIOEmbedded"]),
+    fuzzer("FuzzChat", modules: "ComdChatServer", "ComdEndpoints", "ComdHTTPClient"),
   ]
 )

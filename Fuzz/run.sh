@@ -6,7 +6,7 @@ set -eu
 cd "$(dirname "$0")"
 seconds=${1:-60}
 [ $# -gt 0 ] && shift
-[ $# -gt 0 ] || set -- FuzzGGUF FuzzSafetensors FuzzTokenizer FuzzImages FuzzWire FuzzJournal \
+[ $# -gt 0 ] || set -- FuzzGGUF FuzzSafetensors FuzzTokenizer FuzzImages FuzzWire \
   FuzzHTTP FuzzChat
 fixtures=../Tests/Fixtures/Formats
 
@@ -23,7 +23,7 @@ for target in "$@"; do
   FuzzSafetensors) seeds=$(find $fixtures -name '*.safetensors' -size -16k) ;;
   FuzzTokenizer) seeds=$(find $fixtures -name '*.json' ! -name '*golden*' ! -name 'unicode*') ;;
   FuzzImages) seeds=$(find $fixtures/images -type f ! -name '*.json' ! -name '*.safetensors') ;;
-  FuzzWire | FuzzJournal) seeds= ;;
+  FuzzWire) seeds= ;;
   FuzzHTTP | FuzzChat) seeds=$(find seeds/"$target" -type f) ;;
   *) echo "unknown target $target" >&2; exit 2 ;;
   esac

@@ -67,9 +67,11 @@ def main():
         print(f"{growth:.0f} bytes for each further image")
 
         shutil.move(folder / "b.jsonl", folder / "expected")
-        own, asked = (folder / f"b.run/label/{model}.jsonl" for model in ("student", "teacher"))
+        own = folder / "b.run/label/student.jsonl"
+        asked = folder / "b.run/label/asked.jsonl"
         ends = own.stat().st_size, asked.stat().st_size
         asked.write_text("")
+        (folder / "b.run/label/teacher.jsonl").write_text("")
         (folder / "b.run/label/history.plist").unlink()
         with own.open("r+") as file:
             file.truncate(ends[0] * 96 // 100)

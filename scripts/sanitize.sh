@@ -7,7 +7,7 @@ export ASAN_OPTIONS=detect_leaks=0
 # With --test-product, only what the targets in COMD_TEST_TARGETS depend on is compiled.
 common=(-c release -Xswiftc -enable-testing --disable-xctest --test-product comdPackageTests
   -Xswiftc -gline-tables-only -Xcc -gline-tables-only)
-export COMD_TEST_TARGETS='Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal'
+export COMD_TEST_TARGETS='Kernels|Formats|Transformer|WireFormat|Transport|HTTP'
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address
 # THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift.
 mkdir -p .build-thread
@@ -26,7 +26,9 @@ quick+='|ChatServer|Dashboard'
 counting=Endpoints
 # These occupy all threads for minutes, so that tests beside them would time out.
 busy='Kernels|Transformer|Formats'
-COMD_TEST_TARGETS="$quick|$counting|$busy"
-for group in "$quick" "$counting" "$busy"; do
+# Of the recipes' tests, only these run a coordinator with its threads and sockets.
+runs='RecipesTests\.(WholeRun|ServedTeacher)'
+COMD_TEST_TARGETS="$quick|$counting|$busy|Recipes"
+for group in "$quick|$runs" "$counting" "$busy"; do
   swift test "${thread[@]}" --filter "^($group)Tests"
 done

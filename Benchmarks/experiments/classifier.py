@@ -29,7 +29,7 @@ import subprocess
 import time
 
 import stored_teacher
-from shrink import machine, read_lines
+from common import machine, read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "classifier.jsonl"

@@ -23,7 +23,7 @@ import time
 
 import classifier
 import comparison_report
-from shrink import machine, read_lines
+from common import machine, read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "comparison.jsonl"

@@ -24,7 +24,7 @@ from PIL import Image, ImageFilter
 
 import stored_teacher
 from classifier import Task, text
-from shrink import read_lines
+from common import read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
 CHANGES = {

@@ -20,9 +20,9 @@ import statistics
 
 import classifier
 import stored_teacher
+from common import machine, read_lines
 from comparison import right_fields
 from reading import edit_distance
-from shrink import machine, read_lines
 from tasks_report import table
 
 HERE = pathlib.Path(__file__).resolve().parent

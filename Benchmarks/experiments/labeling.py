@@ -31,7 +31,7 @@ import subprocess
 import time
 
 import stored_teacher
-from shrink import read_lines
+from common import read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
 DOCS, RESULTS = HERE.parent.parent / "docs", HERE / "labeling.jsonl"

@@ -39,7 +39,7 @@ LOSSES = ["text", "soft-1", "soft-4", "on-policy", "preference"]
 DPO_BETA = 0.1
 FIRST_ANSWERS = """
     SELECT record, instructions.text, results.text FROM instructions
-    JOIN jobs ON jobs.instruction = instructions.id AND purpose = 0 JOIN results USING (address)
+    JOIN jobs ON array = 'teacher answers' AND item = instructions.id JOIN results USING (address)
     WHERE record IS NOT NULL ORDER BY instructions.id"""
 
 

@@ -15,14 +15,12 @@ import report
 
 THRESHOLD = 0.33
 JUDGED = """
-    WITH answers AS (SELECT instruction, purpose, trim(text) AS text
-                     FROM jobs JOIN results USING (address)
-                     WHERE purpose = 0 OR purpose = 1 AND iteration = 1)
+    WITH answers AS (SELECT array, item, trim(text) AS text FROM jobs JOIN results USING (address))
     SELECT record, turn, teacher.text, student.text,
            first_teacher, first_student, second_teacher, second_student
     FROM assessments JOIN instructions ON id = assessments.instruction
-    JOIN answers teacher ON teacher.instruction = id AND teacher.purpose = 0
-    JOIN answers student ON student.instruction = id AND student.purpose = 1
+    JOIN answers teacher ON teacher.item = id AND teacher.array = 'teacher answers'
+    JOIN answers student ON student.item = id AND student.array = 'student answers 1'
     WHERE iteration = 1 AND difficulty IS NOT NULL"""
 
 
@@ -40,7 +38,7 @@ def judged(trial):
 
 
 def is_difficult(pair):
-    """Li et al. 2024, eq. 6."""
+    """Li et al. 2023, eq. 6."""
     return (max(pair) - min(pair) + 1) / max(pair) >= THRESHOLD
 
 

@@ -27,7 +27,7 @@ import time
 
 import classifier
 import receipt_rules
-from shrink import machine, read_lines, word
+from common import machine, read_lines, word
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "reading.jsonl"

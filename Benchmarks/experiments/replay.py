@@ -33,7 +33,7 @@ LINES = report.HERE / "replay.jsonl"
 WAYS = ["all", "one-course", "half", "difficult"]
 ANSWERS = """
     SELECT coalesce(written, 0), image, instructions.text, results.text FROM instructions
-    JOIN jobs ON jobs.instruction = instructions.id AND purpose = 0 JOIN results USING (address)
+    JOIN jobs ON array = 'teacher answers' AND item = instructions.id JOIN results USING (address)
     ORDER BY instructions.id"""
 
 

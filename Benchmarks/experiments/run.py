@@ -293,8 +293,10 @@ def graded_by_letter(run, questions):
     """Grades replies by their leading letter, because `exact-match` rejects "B. yes"."""
     expected, correct = [item["answer"] for item in report.read(pathlib.Path(questions))], {}
     replies = sqlite3.connect(f"file:{run}/run.sqlite?mode=ro", uri=True).execute("""
-        SELECT subject, iteration, item, text FROM jobs JOIN results USING (address)
-        WHERE subject IN ('student', 'teacher') ORDER BY iteration, item""")
+        SELECT subject, iteration, item, text FROM evaluations
+        JOIN jobs ON array = printf('evaluation %d of the %s on set 0', iteration, subject)
+        JOIN results USING (address)
+        WHERE eval_set = 0 AND subject IN ('student', 'teacher') ORDER BY iteration, item""")
     for subject, iteration, item, text in replies:
         correct.setdefault((subject, iteration), []).append(
             re.findall(r"\w+", text)[:1] == [expected[item]]

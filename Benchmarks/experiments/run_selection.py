@@ -16,8 +16,8 @@ import shutil
 import statistics
 
 import stored_teacher
+from common import read_lines
 from labeling import HERE, Counting, Experiment
-from shrink import read_lines
 
 ARMS = {"random": ["--iterations", 1], "margin": ["--iterations", 4, "--selection", "margin"]}
 

@@ -32,9 +32,13 @@ ARMS = {
     "augment-paper": PAPER,
 }
 # The requests on which the student of an iteration depends. Equal requests are sent only once.
+# The first number in an array's name is its iteration; the judge's trial belongs to the first.
 REQUESTS = """
-    SELECT count(DISTINCT address) FROM jobs LEFT JOIN instructions i ON i.id = instruction
-    WHERE purpose = 0 AND i.tuning <= :n OR purpose IN (2, 3, 7) AND iteration < :n"""
+    SELECT count(DISTINCT address) FROM jobs
+    WHERE array = 'teacher answers' AND item IN (SELECT id FROM instructions WHERE tuning <= :n)
+    OR array = 'judge trial' AND 1 < :n
+    OR (array GLOB 'judgments *' OR array GLOB 'new instructions *')
+        AND CAST(ltrim(array, 'abcdefghijklmnopqrstuvwxyz ') AS INTEGER) < :n"""
 
 
 def trial(chosen, arm, seed):

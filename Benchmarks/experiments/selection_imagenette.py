@@ -6,6 +6,7 @@ usage: selection_imagenette.py DATA [--comd FILE] [--work DIR] [--arms NAME...]
 DATA is as for tasks.py. The pool has 900 images: the 600 whose answers tasks.py has stored, and 300
 of train/. The students are tested on 600 other images of train/, against their human labels.
 Appends each arm to selection_imagenette.jsonl and skips those that it has. Rerun it to resume.
+Its students are shrunk, which only comd 2.0 can do: name that version with --comd.
 """
 
 import argparse
@@ -14,9 +15,9 @@ import pathlib
 import random
 import shutil
 
+import common
 import report
 import run
-import shrink
 import stored_teacher
 import tasks
 
@@ -74,7 +75,7 @@ def train(experiment, arm, url):
     }
     if arm == "random":
         # Likewise, 200 images instead of 500.
-        original = shrink.PUBLISHED["original"]
+        original = common.PUBLISHED["original"]
         settings["pretrain"] = {"encoder_teacher": original, "max_images": 200, "min_steps": 0}
         settings["task"]["resolution"] = 256
     else:
@@ -122,7 +123,7 @@ def main():
     parser.add_argument("--arms", nargs="+", default=["random", "margin"])
     chosen = parser.parse_args()
     data = chosen.data.resolve() / "imagenette"
-    experiment = shrink.Experiment(chosen.comd, data, chosen.work.resolve())
+    experiment = common.Experiment(chosen.comd, data, chosen.work.resolve())
     records = report.read(data / "train.jsonl") + report.read(data / "test.jsonl")
     labels = {record["image"]: record["answer"] for record in records}
     for arm in chosen.arms:

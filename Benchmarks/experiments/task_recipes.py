@@ -32,7 +32,7 @@ import transformers
 from PIL import Image
 from torchvision.transforms import v2
 
-from shrink import PROMPT, TOP, read_lines, word
+from common import PROMPT, TOP, read_lines, word
 from tasks import RESULTS
 
 RECIPES = ("hard", "soft", "augmented")

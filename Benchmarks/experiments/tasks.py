@@ -15,6 +15,7 @@ A STEP is `report`, which updates docs/results.md, or TASK:WHAT. TASK is a name 
   endpoint   a run on 100 test images, with the teacher behind llama.cpp's server; needs xllamacpp
 --student, relative to --work, is the model that `speed` times or that `endpoint` fine-tunes.
 Each result is appended to tasks.jsonl. Rerun an interrupted command to resume it.
+Its students are shrunk, which only comd 2.0 can do: name that version with --comd.
 """
 
 import argparse
@@ -28,10 +29,10 @@ import statistics
 import sys
 import time
 
-import shrink
+import common
 import stored_teacher
 import tasks_report
-from shrink import machine, read_lines, word
+from common import machine, read_lines, word
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
@@ -42,7 +43,7 @@ CLASSES = (
     "golf ball,parachute"
 )
 TASKS = {
-    "scene_words": ["--prompt", shrink.PROMPT],
+    "scene_words": ["--prompt", common.PROMPT],
     "imagenette": [
         *("--prompt", "What is in the image? Answer with the name of the object only."),
         *("--choices", CLASSES),
@@ -52,7 +53,7 @@ TASKS = {
         "Describe the photograph as JSON: its main subject, the ground, and the subject's action.",
         *("--schema", TOP / "Examples/photograph.schema.json"),
     ],
-    "pasted_words": ["--prompt", shrink.PROMPT],
+    "pasted_words": ["--prompt", common.PROMPT],
 }
 VLM = ("--student", "HuggingFaceTB/SmolVLM-256M-Instruct", "--resolution", "256")
 MEASURES = ("run", "test", "fallback", "speed", "probe", "endpoint")
@@ -76,7 +77,7 @@ def paste_words(data, folder):
 @dataclasses.dataclass
 class Task:
     name: str
-    experiment: shrink.Experiment
+    experiment: common.Experiment
     other_student: str | None
 
     def __post_init__(self):
@@ -269,7 +270,7 @@ def main():
     parser.add_argument("--student")
     chosen = parser.parse_args()
     chosen.work.mkdir(parents=True, exist_ok=True)
-    experiment = shrink.Experiment(chosen.comd, chosen.data.resolve(), chosen.work.resolve())
+    experiment = common.Experiment(chosen.comd, chosen.data.resolve(), chosen.work.resolve())
     for step in chosen.steps:
         if step == "report":
             tasks_report.write(read_lines(RESULTS), TOP / "docs/results.md")

@@ -10,7 +10,6 @@ import xml.etree.ElementTree
 import report
 import run
 import selection_report
-import shrink_report
 
 
 def line(arm, seed, accuracy, **others):
@@ -201,24 +200,6 @@ class SelectionReport(unittest.TestCase):
         points = [(100, 0.5), (200, 0.6), (300, 0.8), (400, 0.6)]
         self.assertAlmostEqual(selection_report.share_needed(points, baseline), 250 / 400)
         self.assertIsNone(selection_report.share_needed(points[:2], baseline))
-
-
-class ShrinkReport(unittest.TestCase):
-    def test_shows_the_last_results_and_plots_models_that_have_speed_and_accuracy(self):
-        key = {"model": "small", "precision": "bf16"}
-        lines = [
-            key | {"measure": "validation", "correct": 10, "images": 100},
-            key | {"measure": "validation", "correct": 80, "images": 100},
-            key | {"measure": "speed", "images_per_second": [3, 4, 5]},
-            key | {"model": "untimed", "measure": "validation", "correct": 1, "images": 100},
-        ]
-        rows = shrink_report.latest(lines)
-        self.assertIn(
-            "| small | bf16 | 80.0 (71–87) | – | 4.00 (3.00–5.00) |", shrink_report.table(rows)
-        )
-        labels = list(xml.etree.ElementTree.fromstring(shrink_report.plot(rows)).itertext())
-        self.assertIn("1: small, bf16", labels)
-        self.assertFalse(any("untimed" in label for label in labels))
 
 
 if __name__ == "__main__":

@@ -1,12 +1,12 @@
-import BlobStore
-import ChatTemplates
+import ComdBlobStore
+import ComdChatTemplates
 import Comd
 import CommandLineTool
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
-import Transformer
+import ComdKernels
+import ComdTransformer
 
 extension ComputeOptions {
   /// In benchmarks and parity checks, auto means f32.

@@ -1,6 +1,6 @@
 import CommandLineTool
 import ArgumentParser
-import Distillation
+import ComdDistillation
 import Foundation
 import ShapesTraining
 

@@ -1,14 +1,14 @@
-import ChatTemplates
-import CoordinatorRuntime
-import CoordinatorCore
-import Distillation
-import Domain
-import Executors
+import ComdChatTemplates
+import ComdCoordinatorRuntime
+import ComdCoordinatorCore
+import ComdDistillation
+import ComdDomain
+import ComdExecutors
 import Foundation
-import BlobStore
+import ComdBlobStore
 public import Logging
-import Store
-import Transport
+import ComdStore
+import ComdTransport
 
 /// Measures how fast jobs without computation are created, assigned, reported and made durable.
 /// Sockets, state machine and store are real; any process with an access file can be a worker.
@@ -16,24 +16,21 @@ public struct DispatchTrial: Sendable {
   private let jobs: Int
   private let workers: [String]
   private let folder: String
-  private let journalBytesMax: Int64?
   private let statusesPerSecond: Int
   private let log: Logger
 
   /// - Parameters:
   ///   - workers: their names; timing begins when all have joined.
   ///   - folder: a new folder for the keys and, in `run`, the store.
-  ///   - journalBytesMax: the journal's size limit; nil records nothing.
   ///   - statusesPerSecond: how often the status is polled meanwhile, as by the dashboard.
   public init(
-    jobs: Int, workers: [String], folder: String, journalBytesMax: Int64? = 4 << 30,
+    jobs: Int, workers: [String], folder: String,
     statusesPerSecond: Int = 0, log: Logger
   ) {
     self.statusesPerSecond = statusesPerSecond
     self.jobs = jobs
     self.workers = workers
     self.folder = folder
-    self.journalBytesMax = journalBytesMax
     self.log = log
   }
 
@@ -49,15 +46,13 @@ public struct DispatchTrial: Sendable {
       endpoint: "tcp://127.0.0.1:*",
       security: .curve(keys.keys, AllowList(keys.allowList(without: []))))
     let ring = try keyRing(control: control.endpoint)
-    let (requests, inbox) = AsyncStream<Request>.makeStream()
-    let loop = try ClusterLoop.trial(store, control, requests: inbox, journalBytesMax, log)
+    let loop = try ClusterLoop.trial(store, control, log)
     do {
       try onListening(workers.map { ring.accessPath(worker: $0) })
-      let taken = try await running({ try await time(loop, requests) }) {
+      let taken = try await running({ try await time(loop) }) {
         try await race({ try await loop.serve(control) }, { try await askForStatus(loop) })
       }
       await control.close()
-      await loop.finishRecording()
       return taken
     } catch {
       await control.close()
@@ -65,16 +60,17 @@ public struct DispatchTrial: Sendable {
     }
   }
 
-  private func time(_ loop: ClusterLoop, _ requests: AsyncStream<Request>) async throws -> Duration
-  {
+  private func time(_ loop: ClusterLoop) async throws -> Duration {
     while await loop.status().workers.count < workers.count {
       try await Task.sleep(for: .milliseconds(10))
     }
     let start = ContinuousClock.now
-    try await loop.handle(.prepared(trialInput, pool: pool))
-    // After the last answer, the state machine first requests the fine-tuning dataset.
-    for await case .buildDataset in requests { return .now - start }
-    throw CancellationError()
+    try await loop.run { run in
+      let pool = pool
+      try run.store.fixInputs([.instructions(pool, iteration: 1)])
+      try await answer(pool, in: run)
+    }
+    return .now - start
   }
 
   private func askForStatus(_ loop: ClusterLoop) async throws {
@@ -100,29 +96,35 @@ public struct DispatchTrial: Sendable {
   }
 }
 
-let trialInput = RunInput(
-  recipe: CompetitiveRecipe(), teacher: Digest(hashing: "teacher".utf8),
-  student: Digest(hashing: "student".utf8),
-  hasPretraining: false, evaluationSets: [])
+/// The requests of a run whose jobs need no computation.
+func trialRequests() throws -> RequestBuilder {
+  let sampling = RoleSampling(temperature: 0, maxTokens: 1)
+  return RequestBuilder(
+    models: .init(teacher: Digest(hashing: "teacher".utf8)),
+    roles: Roles { _ in RoleSettings(.plain, sampling: sampling) },
+    prompts: try PromptSet(replacing: [:]), seeds: Seeds(run: 1))
+}
+
+/// The recipe of the trials: the teacher answers a pool, as in the first iteration of a run.
+func answer(_ pool: [Instruction], in run: RunContext) async throws {
+  let request = try trialRequests().teacherAnswer
+  try await run.phase(.answering(1)) {
+    try await run.ask(Requests(.teacherAnswers, for: pool, index: \.id.jobIndex, request: request))
+  }
+}
 
 extension ClusterLoop {
-  /// The loop for a run whose jobs need no computation.
-  static func trial(
-    _ store: RunStore, _ control: MessageServer, requests: AsyncStream<Request>.Continuation,
-    _ journalBytesMax: Int64?, _ log: Logger
-  ) throws -> ClusterLoop {
-    let role = RoleSampling(temperature: 0, maxTokens: 1)
-    let arguments = TrainingArguments(learningRate: 0, trained: .projector, seed: 1)
-    let settings = RunSettings(
-      run: "trial", prompts: try PromptSet(replacing: [:]),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) },
-      pretrain: arguments, finetune: arguments)
-    return try ClusterLoop(
-      machine: RunMachine(
-        settings: settings, restored: store.restore(), address: { Digest(of: $0) }, at: .zero),
-      store: store, control: control, requests: requests,
-      recorder: EventRecorder(
-        store: store, settings: settings, revoked: [], bytesMax: journalBytesMax), log: log)
+  static func trial(_ store: RunStore, _ control: MessageServer, _ log: Logger) throws
+    -> ClusterLoop
+  {
+    // The trials' workers send no heartbeats, so a slow start must not count as their silence.
+    var settings = MachineSettings(run: "trial")
+    settings.timing.suspectAfter = .seconds(600)
+    settings.timing.goneAfter = .seconds(600)
+    let machine = RunMachine(
+      settings: settings, restored: try store.restore(),
+      address: { Digest(of: $0) }, at: .zero)
+    return ClusterLoop(machine: machine, store: store, control: control, log: log)
   }
 
   /// Feeds the loop messages and ticks until canceled.

@@ -1,8 +1,8 @@
 import ModelTools
-public import Transformer
-import Formats
+public import ComdTransformer
+import ComdFormats
 import Foundation
-public import Kernels
+public import ComdKernels
 
 /// How a model's next-token predictions in a lower precision differ from those in f32.
 public struct PrecisionLoss: Codable, Sendable {
@@ -30,10 +30,13 @@ public struct PrecisionLoss: Codable, Sendable {
     let sample = TrainingInput(
       images: image.map { [$0] } ?? [], prefix: segments.map { TrainingSegment($0, trained: true) })
     let columns = exact.text.vocabularySize
-    let (here, there) = (
-      try exact.logits(of: sample, on: compute), try other.logits(of: sample, on: compute)
-    )
-    var (sum, largest, same, surprise, surpriseThere) = (0.0, 0.0, 0, 0.0, 0.0)
+    let here = try exact.logits(of: sample, on: compute)
+    let there = try other.logits(of: sample, on: compute)
+    var sum = 0.0
+    var largest = 0.0
+    var same = 0
+    var surprise = 0.0
+    var surpriseThere = 0.0
     let first = here.count / columns - tokens.count
     for row in 0..<tokens.count - 1 {
       let range = (first + row) * columns..<(first + row + 1) * columns
@@ -48,7 +51,9 @@ public struct PrecisionLoss: Codable, Sendable {
     }
     positions = tokens.count - 1
     let count = Double(positions)
-    (divergenceMean, divergenceMax, sameChoice) = (sum / count, largest, Double(same) / count)
+    divergenceMean = sum / count
+    divergenceMax = largest
+    sameChoice = Double(same) / count
     (perplexity, perplexityThere) = (exp(surprise / count), exp(surpriseThere / count))
   }
 }

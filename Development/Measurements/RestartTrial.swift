@@ -1,14 +1,14 @@
-import ChatTemplates
-import Executors
-import CoordinatorRuntime
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdExecutors
+import ComdCoordinatorRuntime
+import ComdCoordinatorCore
+import ComdDistillation
+import ComdDomain
 public import Foundation
-import BlobStore
+import ComdBlobStore
 public import Logging
-import Store
-import Transport
+import ComdStore
+import ComdTransport
 
 /// Measures how long a coordinator takes to resume a large run, until a worker has received its
 /// first assignment. Sockets, keys, store and state machine are real.
@@ -32,22 +32,21 @@ public struct RestartTrial: Sendable {
   /// - Parameter onProgress: called with the number of jobs written.
   public func prepare(onProgress: (Int) -> Void = { _ in }) throws {
     let store = try RunStore(folder: folder)
-    try store.commit([.phase(.answering(iteration: 1)), .workerJoined(lost, kernelSet: "none")])
-    let prompts = try PromptSet(replacing: [:])
+    try store.commit([
+      .phase(.answering(1), firstJob: JobID(1)), .workerJoined(lost, kernelSet: "none"),
+    ])
+    let requests = try trialRequests()
     let batchSize = 10_000
     for start in stride(from: 0, to: jobs, by: batchSize) {
       var changes: [Change] = []
-      for number in start..<min(start + batchSize, jobs) {
-        let instruction = instruction(number)
-        changes.append(.instructionsAdded([instruction], iteration: 1))
-        // The state machine creates the remaining jobs when workers are ready for them.
+      let instructions = (start..<min(start + batchSize, jobs)).map(instruction)
+      try store.fixInputs([.instructions(instructions, iteration: 1)])
+      for (number, instruction) in zip(start..., instructions) {
+        // The recipe submits the remaining requests when workers are ready for them.
         guard number < jobs * 9 / 10 + 100 else { continue }
-        let request = GenerationRequest(
-          model: trialInput.teacher,
-          prompt: prompts.answer(instruction.messages, in: .plain),
-          sampling: Sampling(temperature: 0, maxTokens: 64, seed: UInt64(number)))
+        let request = requests.teacherAnswer(to: instruction)
         let job = Job(
-          id: JobID(Int64(number + 1)), purpose: .teacherAnswer(instruction.id),
+          id: JobID(Int64(number + 1)), label: JobArray.teacherAnswers[instruction.id.jobIndex],
           address: Digest(of: request), request: .generation(request))
         changes += [.jobsCreated([job]), .leased(job.id, attempt: 1, to: lost)]
         guard number < jobs * 9 / 10 else { continue }
@@ -98,12 +97,15 @@ public struct RestartTrial: Sendable {
     let control = try MessageServer(
       endpoint: before.endpoint,
       security: .curve(keys.keys, AllowList(keys.allowList(without: []))))
-    let loop = try ClusterLoop.trial(
-      store, control, requests: AsyncStream.makeStream().continuation, 4 << 30, log)
-    try await loop.handle(.prepared(trialInput, pool: []))
-    let assigned = try await running(firstAssignment) { try await loop.serve(control) }
+    let loop = try ClusterLoop.trial(store, control, log)
+    let assigned = try await running(firstAssignment) {
+      try await running {
+        try await loop.run { try await answer($0.store.instructions(iteration: 1), in: $0) }
+      } until: {
+        try await loop.serve(control)
+      }
+    }
     await control.close()
-    await loop.finishRecording()
     store.close()
     return .seconds(assigned.timeIntervalSince(start))
   }

@@ -1,7 +1,7 @@
-import WorkerRuntime
-public import Domain
-import PromptEncoding
-public import Transformer
+import ComdWorkerRuntime
+public import ComdDomain
+import ComdPromptEncoding
+public import ComdTransformer
 
 /// The input of each step of a training run, for reproducing it with other software: samples as
 /// token ids, in the order of the virtual ranks, and the learning rate.

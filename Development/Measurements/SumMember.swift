@@ -1,10 +1,10 @@
-import WorkerRuntime
-public import Domain
-import ExchangePlan
-import Kernels
+import ComdWorkerRuntime
+public import ComdDomain
+import ComdExchangePlan
+import ComdKernels
 public import Logging
-import WireFormat
-import Transport
+import ComdWireFormat
+import ComdTransport
 
 /// The network address of one member of an all-reduce.
 public struct SumAddress: Hashable, Codable, Sendable {

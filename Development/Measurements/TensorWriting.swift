@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// Writes f32 tensors, row-major, as a safetensors file.
 public func writeTensors(

@@ -1,4 +1,4 @@
-public import Transformer
+public import ComdTransformer
 
 extension Generator {
   /// Generates outputs for a list of requests, batching as many as the limits allow.
@@ -14,7 +14,7 @@ extension Generator {
         try admit(inputs[next], id: next)
         next += 1
       }
-      for (id, result, _) in step() { answers[id] = try result.get() }
+      for ended in step() { answers[ended.id] = try ended.result.get() }
     }
     return answers.compactMap { $0 }
   }
@@ -24,7 +24,8 @@ extension GenerationLimits {
   /// The same limits, with caching across requests disabled.
   public var withoutCaches: GenerationLimits {
     var limits = self
-    (limits.prefixBytesMax, limits.featureBytesMax) = (0, 0)
+    limits.prefixBytesMax = 0
+    limits.featureBytesMax = 0
     return limits
   }
 }

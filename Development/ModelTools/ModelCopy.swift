@@ -1,5 +1,5 @@
-import Kernels
-public import Transformer
+import ComdKernels
+public import ComdTransformer
 
 extension Model {
   /// The same model with its own parameter vector.

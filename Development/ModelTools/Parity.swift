@@ -1,13 +1,15 @@
-import Formats
-public import Kernels
-public import Transformer
+import ComdFormats
+public import ComdKernels
+public import ComdTransformer
 
 /// The number of image tokens matches neither that of images nor that of patches.
 public struct ImageTokenMismatch: Error, Hashable, CustomStringConvertible {
   let found, images, patches: Int
 
   public init(found: Int, images: Int, patches: Int) {
-    (self.found, self.images, self.patches) = (found, images, patches)
+    self.found = found
+    self.images = images
+    self.patches = patches
   }
 
   public var description: String {

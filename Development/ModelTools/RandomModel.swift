@@ -1,8 +1,8 @@
-public import Formats
+public import ComdFormats
 import Foundation
-import Kernels
-import ModelTypes
-public import Transformer
+import ComdKernels
+import ComdModelTypes
+public import ComdTransformer
 
 /// How the parameters of a new model are initialised.
 ///

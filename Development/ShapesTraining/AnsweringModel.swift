@@ -1,11 +1,11 @@
-import ChatTemplates
-public import Distillation
-public import Domain
-import Formats
-public import Kernels
+import ComdChatTemplates
+public import ComdDistillation
+public import ComdDomain
+import ComdFormats
+public import ComdKernels
 import ModelTools
-public import Shapes
-public import Transformer
+public import ComdShapes
+public import ComdTransformer
 
 /// The number of correct answers and of questions asked.
 public struct Tally: Hashable, Sendable {

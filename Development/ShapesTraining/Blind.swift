@@ -1,5 +1,5 @@
-import Domain
-public import Shapes
+import ComdDomain
+public import ComdShapes
 
 /// The best possible answers without the image: the most frequent true answer to the same
 /// question in the building split or, if the question is rare, to questions of the same kind.

@@ -1,5 +1,5 @@
-import Kernels
-import Transformer
+import ComdKernels
+import ComdTransformer
 
 /// Computes gradients, on a thread of its own.
 protocol GradientWorker: Actor {

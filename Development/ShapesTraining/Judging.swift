@@ -1,6 +1,6 @@
-public import Distillation
-import Domain
-public import Shapes
+public import ComdDistillation
+import ComdDomain
+public import ComdShapes
 
 /// Runs a judge on the teacher's and student's answers, in both orders, wherever their oracle
 /// scores differ. The answer with the higher oracle score should win.
@@ -10,7 +10,8 @@ public func judging(
 ) throws -> JudgeCheck {
   var result = earlier
   let differing = items.indices.filter { index in
-    let (scene, truth) = (items[index].scene, items[index].exercise.answer)
+    let scene = items[index].scene
+    let truth = items[index].exercise.answer
     return scene.score(teacher[index], truth: truth) != scene.score(student[index], truth: truth)
   }
   func replies(_ order: PresentationOrder) throws -> [ScorePair?] {
@@ -23,12 +24,13 @@ public func judging(
       )
     }
     return try judge.answers(to: asked, maxTokens: 8, temperature: temperature)
-      .map { parseJudgement($0, order: order) }
+      .map { parseJudgment($0, order: order) }
   }
   let first = try replies(.teacherFirst)
   let second = try replies(.studentFirst)
   for (position, index) in differing.enumerated() {
-    let (scene, truth) = (items[index].scene, items[index].exercise.answer)
+    let scene = items[index].scene
+    let truth = items[index].exercise.answer
     let isTeachersBetter =
       scene.score(teacher[index], truth: truth) > scene.score(student[index], truth: truth)
     // The correct answer replaces the teacher's.

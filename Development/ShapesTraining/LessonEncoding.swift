@@ -1,8 +1,8 @@
-public import ChatTemplates
-public import Domain
-public import Formats
-public import Shapes
-public import Transformer
+public import ComdChatTemplates
+public import ComdDomain
+public import ComdFormats
+public import ComdShapes
+public import ComdTransformer
 
 /// Converts lessons to training input, with the same template functions as a run.
 public struct LessonEncoder: Sendable {

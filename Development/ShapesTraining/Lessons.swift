@@ -1,7 +1,7 @@
-import ChatTemplates
-public import Distillation
-import Domain
-public import Shapes
+import ComdChatTemplates
+public import ComdDistillation
+import ComdDomain
+public import ComdShapes
 
 /// A question and its target answer, as strings.
 public struct LessonItem: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import Transformer
+import ComdFormats
+import ComdKernels
+import ComdTransformer
 
 /// Initializes a language model's attention to match identical tokens from the start. The query
 /// projection equals the key projection, so a token attends to other occurrences of itself. The

@@ -1,4 +1,4 @@
-public import Shapes
+public import ComdShapes
 
 /// Splits a text into lower-case words; punctuation marks are words of their own.
 public func worldTokens(of text: String) -> [String] {

@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import Shapes
+import ComdShapes
 
 /// Actual answers of teacher and student to the questions about one scene.
 struct RealPairs: Codable, Sendable {

@@ -1,4 +1,4 @@
-public import Shapes
+public import ComdShapes
 
 extension Scene {
   /// Parses a scene's `code`; nil if it is invalid.

@@ -1,4 +1,4 @@
-public import Shapes
+public import ComdShapes
 
 /// Whether a text is a question that can be answered for a scene.
 public enum Answerability: Hashable, Sendable {

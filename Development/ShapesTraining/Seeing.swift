@@ -1,6 +1,6 @@
-import Domain
-public import Formats
-public import Shapes
+import ComdDomain
+public import ComdFormats
+public import ComdShapes
 
 /// How a scene is presented to a model.
 public enum Sight: Hashable, Sendable {

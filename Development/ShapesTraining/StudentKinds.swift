@@ -1,4 +1,4 @@
-public import Shapes
+public import ComdShapes
 
 extension QuestionKind {
   /// Question kinds that the student's base model was not trained on, so only a run's iterations

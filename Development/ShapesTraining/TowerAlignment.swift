@@ -1,7 +1,7 @@
-import Formats
-import Kernels
-import Shapes
-import Transformer
+import ComdFormats
+import ComdKernels
+import ComdShapes
+import ComdTransformer
 
 /// Trains a vision tower to produce, for each cell, the embedding of the words that describe it.
 /// The loss is half the squared distance between the two.

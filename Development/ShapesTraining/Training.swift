@@ -1,6 +1,6 @@
-import Kernels
+import ComdKernels
 import ModelTools
-public import Transformer
+public import ComdTransformer
 
 /// The learning rate schedule: warmup over `warmup` steps, a constant phase, then decay to 2 % of
 /// the peak over the last `decayShare` of the steps.
@@ -207,7 +207,9 @@ private struct ProgressMeter {
       course: course.name, step: stepsDone, stepsTotal: total, loss: sum.mean,
       samplesPerSecond: Double(steps * course.batch) / seconds,
       secondsLeft: seconds / Double(steps) * Double(total - stepsDone))
-    (since, sum, steps) = (now, LossSum(loss: 0, tokens: 0), 0)
+    since = now
+    sum = LossSum(loss: 0, tokens: 0)
+    steps = 0
     return line
   }
 }

@@ -1,6 +1,6 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 
 /// The checkpoint of a training run.
 struct TrainingState {

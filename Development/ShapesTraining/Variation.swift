@@ -1,5 +1,5 @@
-public import Domain
-public import Shapes
+public import ComdDomain
+public import ComdShapes
 
 extension Scene {
   /// A new question about the same scene, with the same task type and dimension: another one of the

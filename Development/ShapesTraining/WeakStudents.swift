@@ -1,11 +1,11 @@
-import Distillation
-import Domain
-import Formats
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import Shapes
-import Transformer
+import ComdShapes
+import ComdTransformer
 
 extension WorldBuild {
   /// The student with which a run begins: its own language model, the tower of `eyes`, and a

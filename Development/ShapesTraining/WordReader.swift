@@ -1,8 +1,8 @@
-public import Formats
-import Kernels
-import ModelTypes
-import Shapes
-public import Transformer
+public import ComdFormats
+import ComdKernels
+import ComdModelTypes
+import ComdShapes
+public import ComdTransformer
 
 /// A model whose token embedding replaces the vision tower. Its input is a scene as words
 /// (`Sight.words`): nine slots of embedded words, and no pixels.
@@ -45,7 +45,8 @@ struct WordReader {
         || parameter.name.hasSuffix("embed_tokens.weight")
     }
     guard names.count == 2 else { return nil }
-    (tableRange, embeddingRange) = (names[0].range, names[1].range)
+    tableRange = names[0].range
+    embeddingRange = names[1].range
     table = model.parameters[tableRange]
     embedding = model.parameters[embeddingRange]
     hidden = model.text.hiddenSize

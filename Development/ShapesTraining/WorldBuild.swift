@@ -1,10 +1,10 @@
-public import Distillation
-import Domain
-import Formats
+public import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
-import Shapes
-import Transformer
+import ComdKernels
+import ComdShapes
+import ComdTransformer
 
 /// The settings for building the models of the built-in world.
 public struct WorldBuildSettings: Sendable {
@@ -184,7 +184,7 @@ private let judgingStart: UInt64 = 2 << 40
 private func drawingLesson(
   _ index: UInt64, _ writer: LessonWriter, mix: TeacherMix = .everything
 ) -> Lesson {
-  let slow: Set<Shapes.Dimension> = [.counting, .spatial, .interaction, .reasoning]
+  let slow: Set<ComdShapes.Dimension> = [.counting, .spatial, .interaction, .reasoning]
   let kinds = QuestionKind.allCases.filter { index % 3 > 0 || slow.contains($0.dimension) }
   return writer.teacherLesson(index, items: 10, mix: mix, kinds: kinds)
 }

@@ -1,8 +1,8 @@
-public import Formats
+public import ComdFormats
 import ModelTools
-import ModelTypes
-public import Shapes
-public import Transformer
+import ComdModelTypes
+public import ComdShapes
+public import ComdTransformer
 
 /// The context length of all models: a conversation of eight turns fits.
 let contextLength = 512

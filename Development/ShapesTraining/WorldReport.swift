@@ -1,7 +1,7 @@
-public import Distillation
-import Domain
-import Shapes
-import Transformer
+public import ComdDistillation
+import ComdDomain
+import ComdShapes
+import ComdTransformer
 
 /// The accuracies of the finished models on the evaluation split.
 public struct WorldReport: Sendable {

@@ -1,6 +1,6 @@
-public import Distillation
-public import Formats
-import Shapes
+public import ComdDistillation
+public import ComdFormats
+import ComdShapes
 
 /// The prompts that the models are trained on.
 public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference && $0 != .bootstrap }

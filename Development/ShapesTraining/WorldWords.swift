@@ -1,4 +1,4 @@
-import Shapes
+import ComdShapes
 
 /// Every word that questions, answers and captions can contain, sorted.
 public let worldWords: [String] = {

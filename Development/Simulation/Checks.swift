@@ -1,7 +1,6 @@
-import CoordinatorCore
-import Distillation
-import Domain
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdWorkerCore
 
 // Checks of the invariants, while a history runs and at its end.
 
@@ -14,7 +13,8 @@ extension Simulator {
     case .trainingStatus(let id, let its): (training, trainingStatus) = (id, its)
     case .heartbeat(let heartbeat):
       guard let id = heartbeat.training, let its = heartbeat.trainingStatus else { return }
-      (training, trainingStatus) = (id, its)
+      training = id
+      trainingStatus = its
     case .hello, .reports, .vote, .shardSaved, .exported, .unreachable, .leaving,
       .goodbye:
       return
@@ -44,7 +44,9 @@ extension Simulator {
   /// A worker that has all weights has bit-identical ones to the run without faults.
   func checkWeights(_ local: LocalTraining, of worker: WorkerID) {
     guard let member = local.member, member.isWhole, hostile == nil else { return }
-    let (id, step, found) = (local.plan.training, member.step, check(of: local.weights))
+    let id = local.plan.training
+    let step = member.step
+    let found = check(of: local.weights)
     if expectedLosses == nil {
       if plan.faultyWorker == nil { weightsAfter[id, default: [:]][step] = found }
     } else if let right = weightsAfter[id]?[step], right != found {
@@ -69,35 +71,35 @@ extension Simulator {
     }
   }
 
-  /// A machine that was restored from the store has the same pools as the store.
-  func checkPools(after phase: RunPhase) {
-    guard let status = coordinator?.machine.status(),
-      let iteration = iterationOfPools(in: phase), status.phase == phase.name
-    else { return }
-    let machine = PoolSizes(tuningPool: status.tuningPool, cache: status.cachePool)
-    let stored = PoolSizes(
-      tuningPool: store.tuningIteration.count { $0 >= iteration }, cache: store.instructions.count)
-    if machine != stored {
-      violations.append(.poolsDifferAfterRestart(machine: machine, store: stored))
+  /// A machine that has resumed a phase counts the same ended jobs as the store, because the limit
+  /// on quarantined jobs depends on that.
+  func checkResumed(_ phase: RunPhase) {
+    guard phase == store.phase, let ended = coordinator?.machine.summary.ended else { return }
+    let stored = store.jobs[store.phaseStart...].count {
+      !$0.isUnfinished && $0.state != .discarded
+    }
+    if ended != stored {
+      violations.append(.countDiffersAfterRestart(machine: ended, store: stored))
     }
   }
 
-  /// The iteration whose tuning pool a phase works on; nil where no pool matters.
-  private func iterationOfPools(in phase: RunPhase) -> Int? {
-    switch phase {
-    case .preparing, .bootstrapping, .finished: nil
-    case .pretraining, .evaluating(iteration: 0), .checkingJudge: 1
-    case .answering(let iteration), .probing(let iteration), .fineTuning(let iteration),
-      .evaluating(let iteration),
-      .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
-      iteration
-    }
+  /// The recipe is given each job once, and only with an outcome that is durable.
+  func checkDelivered(_ job: EndedJob) {
+    let isStored =
+      switch (job.outcome, store[job.id]?.state) {
+      case (nil, .quarantined): true
+      // The store keeps the first result of an address, from which a faulty worker's may differ.
+      case (.success(let result), .done(let row)):
+        result == store.rows[row].result || plan.faultyWorker != nil
+      default: false
+      }
+    if !delivered.insert(job.id).inserted || !isStored { violations.append(.misdelivered(job.id)) }
   }
 
   /// The run is over, or should be.
   func checkEnd() {
     if failure != nil { return checkAcknowledged() }
-    guard completion != nil else {
+    guard isFinished else {
       let why = coordinator?.machine.explain(.phase).description
       violations.append(
         .notFinished(
@@ -105,86 +107,9 @@ extension Simulator {
       return
     }
     checkAcknowledged()
-    checkAdmissions()
-    checkJudgements()
     checkFinishedResults()
-    checkLessons()
-  }
-
-  /// Every phase that had work has produced something.
-  private func checkLessons() {
-    if world.input.hasPretraining, store.losses[.pretraining] == nil {
-      violations.append(.learnedNothing(.pretraining))
-    }
-    let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
-    for iteration in fineTuned.sorted().suffix(world.selectsInProbing ? 1 : .max) {
-      let id = TrainingID(iteration: iteration)
-      let isFrozen = world.settings.finetune.trained == .heads
-      if isFrozen ? store.trainings[id]?.export != nil : store.losses[id] != nil { continue }
-      violations.append(.learnedNothing(.fineTuning(iteration: iteration)))
-    }
-    let assessments = Dictionary(grouping: store.assessments, by: \.iteration)
-    for iteration in assessments.keys.sorted() {
-      let isJudged = assessments[iteration]?.contains { assessed in
-        if case .judged = assessed.assessment { true } else { false }
-      }
-      if isJudged != true { violations.append(.learnedNothing(.assessing(iteration: iteration))) }
-    }
-  }
-
-  private func checkAdmissions() {
-    for instruction in store.instructions {
-      guard case .augmented = instruction.lineage else { continue }
-      for earlier in store.instructions.prefix(Int(instruction.id.number) - 1)
-      where earlier.images == instruction.images
-        && rougeL(instruction.text, earlier.text) >= world.settings.method.rougeLMax
-      {
-        violations.append(.tooSimilar(instruction.id, earlier.id))
-      }
-    }
-  }
-
-  private func checkJudgements() {
-    // Without a judge there are no orders.
-    if world.settings.scores == .agreement { return }
-    struct Judged: Hashable {
-      var id: InstructionID
-      var iteration: Int
-    }
-    var orders: [Judged: Set<PresentationOrder>] = [:]
-    var teacherAnswers: [InstructionID: String] = [:]
-    var studentAnswers: [Judged: String] = [:]
-    var trial = JudgeTrial(world.settings.scores)
-    for stored in store.jobs {
-      if stored.state == .quarantined { trial.receive(nil, scores: nil, to: stored.job.purpose) }
-      guard case .done(let result) = stored.state else { continue }
-      switch stored.job.purpose {
-      case .teacherAnswer(let id): teacherAnswers[id] = result.text
-      case .studentAnswer(let id, let iteration):
-        studentAnswers[Judged(id: id, iteration: iteration)] = result.text
-      case .judgement(let id, let iteration, let order, _):
-        if parseJudgement(result.text, order: order) == nil { continue }
-        orders[Judged(id: id, iteration: iteration), default: []].insert(order)
-      case .judgeCheck: trial.receive(result.text, scores: result.scores, to: stored.job.purpose)
-      case .firstInstruction, .newInstruction, .candidate, .features, .evaluation, .prediction,
-        .fineTuning:
-        continue
-      }
-    }
-    if trial.outcome?.used == .agreement { return }
-    for assessed in store.assessments {
-      guard case .judged = assessed.assessment else { continue }
-      let key = Judged(id: assessed.instruction, iteration: assessed.iteration)
-      // Equal answers need no judge.
-      if let teacher = teacherAnswers[key.id], let student = studentAnswers[key],
-        similarity(of: student, to: teacher) == 1
-      {
-        continue
-      }
-      if orders[key]?.count != PresentationOrder.allCases.count {
-        violations.append(
-          .judgedInOneOrder(assessed.instruction, iteration: assessed.iteration))
-      }
+    for id in world.workload.trainingsWithSteps where store.losses[id] == nil {
+      violations.append(.learnedNothing(id))
     }
   }
 

@@ -1,6 +1,5 @@
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// The coordinator process: all of this is lost when it is killed.
 struct CoordinatorProcess {
@@ -12,6 +11,8 @@ struct CoordinatorProcess {
   var syncing = 0
   /// The latest attempt at each job; used only by a planted bug.
   var attempts: [JobID: Int] = [:]
+  /// Whether the recipe has entered a phase.
+  var hasEnteredPhase = false
 
   struct UnsyncedTurn {
     var changes: [Change]
@@ -20,6 +21,8 @@ struct CoordinatorProcess {
     /// Reports that are acknowledged with this turn.
     var reports: [JobReport]
     var reporter: String
+    /// The incarnation whose recipe has made this call, and continues after the turn.
+    var caller: Int?
   }
 }
 
@@ -31,34 +34,65 @@ extension Simulator {
     incarnation += 1
     coordinatorStalledUntil = min(coordinatorStalledUntil, now)
     checkAcknowledged()
-    let isCoarse = bug == .coarseAddress
     let restored = store.restored()
     leaseChecker.restarted(with: store, at: .zero)
     membershipChecker.restarted()
     var settings = world.settings
     settings.kernelSet = store.kernelSet
-    recording?.append(RecordedLife(settings: settings, restored: restored))
+    recording?.append(RecordedLife(startingFrom: store))
     coordinator = CoordinatorProcess(
       machine: RunMachine(
         settings: settings, restored: restored, revoked: store.distrusted,
-        address: { isCoarse ? coarseAddress($0) : simulatedDigest($0.canonicalBytes) },
+        address: { simulatedDigest($0.canonicalBytes) },
         at: .zero), startedAt: now)
-    // Messages from workers are handled in the meantime.
-    queue.schedule(
-      .prepared(incarnation: incarnation),
-      at: now + .milliseconds(preparationTimes.below(3000)))
+    recipe = SimulatedRecipe(world.workload, bug: bug)
+    // The recipe first reads its inputs. Messages from workers are handled in the meantime.
+    tellRecipe(.resumed, withinMilliseconds: 3000)
     queue.schedule(
       .tick(incarnation: incarnation), at: now + world.settings.timing.tickEvery)
   }
 
-  func prepared() {
-    let phase = store.phase
-    handle(preparedEvent)
-    checkPools(after: phase)
+  /// Lets the recipe run until it has to wait.
+  func runRecipe(_ input: SimulatedRecipe.Input) {
+    for action in recipeActions(after: input) {
+      switch action {
+      case .call(let event):
+        let isFirst = coordinator?.hasEnteredPhase == false
+        coordinator?.hasEnteredPhase = true
+        handle(event, isCall: true)
+        if isFirst, case .phaseBegan(let phase, keepsJobs: true) = event { checkResumed(phase) }
+      case .decide(let phase, let decision):
+        store.decide(phase, decision)
+        record(.decision(phase))
+        violations += store.violations
+        tellRecipe(.resumed, withinMilliseconds: 200)
+      case .discard(let jobs):
+        store.discard(jobs)
+        record(.discard(jobs))
+      case .finish: isFinished = true
+      case .fail(let failure):
+        self.failure = failure
+        counts.aborted += 1
+      }
+    }
+  }
+
+  /// Its copy of the machine ends with this call, so that the next event changes it in place.
+  private func recipeActions(after input: SimulatedRecipe.Input) -> [SimulatedRecipe.Action] {
+    guard let machine = coordinator?.machine else { return [] }
+    return recipe.handle(input, store: store, machine: machine)
+  }
+
+  /// A recipe has a thread of its own, so other events may come first.
+  private func tellRecipe(_ input: SimulatedRecipe.Input, withinMilliseconds most: Int = 20) {
+    let delay = Duration.milliseconds(recipeTimes.below(most))
+    queue.schedule(.toRecipe(input, incarnation: incarnation), at: now + delay)
   }
 
   /// Handles one event. The changes go to the disk, and the other effects wait for the sync.
-  func handle(_ event: Event) {
+  ///
+  /// - Parameter isCall: whether the recipe waits for that.
+  func handle(_ event: Event, isCall: Bool = false) {
     guard var process = coordinator else { return }
     coordinator = nil
     var event = bug == .ignoreAttempts ? asPresentAttempts(event, process) : event
@@ -78,12 +112,11 @@ extension Simulator {
     let moment = Moment(
       nanoseconds: Moment(sinceStart: now - process.startedAt).nanoseconds)
     var effects = process.machine.handle(event, at: moment)
-    record(RecordedTurn(event: event, moment: moment, effects: effects))
     leaseChecker.observe(event, effects, at: moment)
     membershipChecker.observe(reported, effects)
     if bug == .acceptTwins { effects = effects.map(acceptingTwins) }
     var turn = CoordinatorProcess.UnsyncedTurn(
-      changes: [], effects: [], reports: [], reporter: "")
+      changes: [], effects: [], reports: [], reporter: "", caller: isCall ? incarnation : nil)
     (turn.reports, turn.reporter) = acknowledgedReports(event, effects)
     for effect in effects {
       guard case .persist(let change) = effect else {
@@ -95,8 +128,9 @@ extension Simulator {
     }
     let mustWait = !turn.changes.isEmpty || !process.unsynced.isEmpty
     if bug == .sendBeforeSync, mustWait {
-      finish(turn)
-      turn.effects = []
+      acknowledge(turn)
+      perform(turn.effects.filter(\.isSend))
+      turn.effects.removeAll(where: \.isSend)
     }
     if mustWait {
       process.unsynced.append(turn)
@@ -127,6 +161,7 @@ extension Simulator {
     if !process.unsynced.isEmpty { beginSync(&process) }
     coordinator = process
     for turn in turns {
+      record(.commit(turn.changes))
       for change in turn.changes {
         store.apply(change)
         checkLoss(change)
@@ -144,11 +179,16 @@ extension Simulator {
   }
 
   private func finish(_ turn: CoordinatorProcess.UnsyncedTurn) {
+    acknowledge(turn)
+    perform(turn.effects)
+    if turn.caller == incarnation { tellRecipe(.resumed) }
+  }
+
+  private func acknowledge(_ turn: CoordinatorProcess.UnsyncedTurn) {
     for report in turn.reports {
       dealtWith.insert(FinishedResult(of: report.jobAttempt, worker: turn.reporter))
       if case .success = report.outcome { acknowledged.insert(report.job) }
     }
-    perform(turn.effects)
   }
 
   private func perform(_ effects: [Effect]) {
@@ -188,37 +228,19 @@ extension Simulator {
       event = .lookedUp(
         asked: queries.map(\.job),
         found: queries.compactMap { query in
-          let known = store.results[query.address] ?? (bug == .inventResults ? invented : nil)
+          let known = store.result(at: query.address) ?? (bug == .inventResults ? invented : nil)
           return known.map { KnownResult(job: query.job, result: $0) }
         })
     case .recall(let report, let worker):
       guard let accepted = store.acceptedResult(of: report.job) else { return }
       event = .recalled(report, from: worker, accepted)
-    case .importInstructions(let decisions):
-      saveInstructions(decisions)
-      event = preparedEvent
-    case .buildDataset(let id):
-      let (digest, samples) = dataset(of: id)
-      event = .datasetBuilt(id, dataset: digest, samples: samples, classifier: classifiers[id])
-    case .probe(let iteration, let failed):
-      let needs = probe(iteration, without: failed)
-      event =
-        if needs == nil, let candidates = selection(in: iteration) {
-          .selected(iteration: iteration, candidates: candidates)
-        } else {
-          .probed(iteration: iteration, needs: needs)
-        }
     case .writeManifest(let id, let step, let shards):
       let state = simulatedDigest(
         "manifest", [UInt64(step)] + shards.flatMap { [$0.weights.words.0, $0.moments.words.0] })
       manifests[state] = shards
       event = .manifestWritten(id, TrainingCheckpoint(step: step, state: state))
-    case .scoreEvaluation(let subject, let set, let iteration):
-      if bug == .forgetScoring { return }
-      event = .evaluationScored(score(subject, set, iteration))
-    case .finish(let completion):
-      self.completion = completion
-      return
+    case .deliver(let jobs): return deliver(jobs)
+    case .deliverStudent(let export): return tellRecipe(.trained(export))
     case .fail(let failure):
       self.failure = failure
       return
@@ -231,82 +253,15 @@ extension Simulator {
     queue.schedule(.answered(event, incarnation: incarnation), at: now + delay)
   }
 
-  /// Asks two encoders in turn for the features of all training images, and then makes a classifier
-  /// that depends on all of them.
-  private func probe(_ iteration: Int, without failed: Set<Digest>) -> FeatureJobs? {
-    let images = Set(store.instructions.flatMap(\.images)).subtracting(failed).sorted()
-    var words: [UInt64] = []
-    for encoder in 0..<2 {
-      var jobs = FeatureJobs(
-        encoder: encoder, model: simulatedDigest("encoder", UInt64(encoder)), precision: .f32,
-        count: 1)
-      for image in images {
-        let address = simulatedDigest(
-          JobRequest.generation(jobs.request(about: image)).canonicalBytes)
-        guard let result = store.results[address] else {
-          jobs.images.append(image)
-          continue
-        }
-        words += [check(of: result.features), fnv1a(result.text.utf8)]
-      }
-      if !jobs.images.isEmpty { return jobs }
+  private func deliver(_ ended: [EndedJob]) {
+    var jobs = ended
+    for job in jobs { checkDelivered(job) }
+    if bug == .dropQuarantined { jobs.removeAll { $0.outcome == nil } }
+    for place in jobs.indices where bug == .loseResults && jobs[place].label.array.role == .student
+    {
+      jobs[place].outcome = nil
     }
-    classifiers[TrainingID(iteration: iteration)] = simulatedDigest("classifier", words)
-    return nil
-  }
-
-  /// Like the classifier, the candidates that it selects depend on all features and answers.
-  private func selection(in iteration: Int) -> [Int]? {
-    guard world.selectsInProbing, iteration < world.settings.method.iterations,
-      let plan = world.input.requestPlan, let model = classifiers[TrainingID(iteration: iteration)]
-    else { return nil }
-    let used = Set(store.instructions.flatMap(\.images))
-    var random = SeededRandom(seed: model.words.0)
-    let unused = plan.candidates.indices.filter { !used.contains(plan.candidates[$0].images[0]) }
-    return random.shuffled(unused).prefix(plan.perIteration).sorted()
-  }
-
-  private func dataset(of id: TrainingID) -> (Digest, Int) {
-    if world.hopeless == .noSamples(id) || (bug == .loseSamples && id.iteration == 2) {
-      return (simulatedDigest("samples"), 0)
-    }
-    if id == .pretraining {
-      return (simulatedDigest("captions", UInt64(world.captions)), world.captions)
-    }
-    var words: [UInt64] = []
-    let answers = store.jobs.compactMap { stored -> (id: Int64, answer: UInt64)? in
-      guard case .teacherAnswer(let instruction) = stored.job.purpose,
-        case .done(let result) = stored.state,
-        store.tuningIteration[Int(instruction.number) - 1] == id.iteration
-      else { return nil }
-      return (instruction.number, simulatedDigest(result.text.utf8).words.0)
-    }
-    for (id, answer) in answers.sorted(by: { $0.id < $1.id }) { words += [UInt64(id), answer] }
-    return (simulatedDigest("samples", words), words.count / 2)
-  }
-
-  private func score(
-    _ subject: EvaluationSubject, _ set: Int, _ iteration: Int
-  ) -> EvaluationScore {
-    var score = EvaluationScore(
-      subject: subject.rawValue, set: set, iteration: iteration, items: 0, correct: 0,
-      categories: [])
-    var credits: [Int: UInt8] = [:]
-    for stored in store.jobs {
-      guard case .evaluation(subject, set, let item, iteration) = stored.job.purpose,
-        stored.state != .discarded
-      else { continue }
-      score.items += 1
-      credits[item] = 0
-      guard case .done(let result) = stored.state,
-        simulatedDigest(result.text.utf8).words.0 & 1 == 0
-      else { continue }
-      score.correct += 1
-      credits[item] = 100
-    }
-    // Early stopping needs more items than a world has, so each one counts many times.
-    score.credits = credits.sorted { $0.key < $1.key }.flatMap { repeatElement($1, count: 200) }
-    return score
+    tellRecipe(.jobsEnded(jobs))
   }
 
   private func acknowledgedReports(
@@ -355,9 +310,6 @@ private func acceptingTwins(_ effect: Effect) -> Effect {
   return .persist(.accepted(report, from: worker))
 }
 
-/// The planted bug `coarseAddress`: the text of the prompt is not part of the address.
-private func coarseAddress(_ request: JobRequest) -> Digest {
-  var bytes = request.model.bytes + (request.image?.bytes ?? [])
-  bytes.append(UInt8(truncatingIfNeeded: request.maxTokens))
-  return simulatedDigest(bytes)
+extension Effect {
+  fileprivate var isSend: Bool { if case .send = self { true } else { false } }
 }

@@ -1,25 +1,24 @@
-import ChatTemplates
-public import CoordinatorCore
-import Distillation
-import Domain
+public import ComdCoordinatorCore
+import ComdDomain
 
-/// Runs `RunMachine` alone, with any number of workers and instructions, so that the caller can
+/// Runs `RunMachine` alone, with any number of workers and jobs, so that the caller can
 /// measure its time and memory: no sockets, no disk, no models.
 ///
 /// In simulated time, every worker completes two jobs per second and sends two heartbeats per
-/// second. Teacher and student answer the instructions, and the judge scores the answers. There is
-/// no training.
+/// second. There is one phase, and no training.
 public struct DecisionTrial {
   private var machine: RunMachine
   private let workers: [WorkerID]
-  private let pool: [Instruction]
+  private let jobs: Int
+  private var submitted = 0
+  private var ended = 0
   private var held: [[Assignment]]
   private var now = Moment.zero
   private var beats: UInt64 = 0
   /// Number of jobs whose results the machine has received.
   public private(set) var done = 0
-  /// Every instruction has been judged.
-  public private(set) var isOver = false
+  /// Every job has ended.
+  public var isOver: Bool { ended == jobs }
   /// The fraction of the first worker's results that are corrupt.
   private let wrongShare: Double
   private var random: SeededRandom
@@ -29,40 +28,22 @@ public struct DecisionTrial {
 
   /// - Parameter wrongShare: the fraction of the first worker's results that are corrupt.
   public init(
-    workers count: Int, instructions: Int, verification: Verification? = nil,
+    workers count: Int, jobs: Int, verification: Verification? = nil,
     wrongShare: Double = 0
   ) {
     self.wrongShare = wrongShare
     random = SeededRandom(seed: verification?.seed ?? 0, "wrong results")
     workers = (0..<count).map { WorkerID(name: "w\($0)", incarnation: 1) }
     held = Array(repeating: [], count: count)
-    // Six instructions per image, of realistic length.
-    pool = (0..<instructions).map { number in
-      Instruction(
-        id: InstructionID(Int64(number + 1)),
-        images: [simulatedDigest("picture", UInt64(number / 6))],
-        text:
-          "What is the person on the left of picture \(number / 6) holding, and why? (\(number))",
-        type: .conversation, lineage: .imported(record: "\(number)", turn: number % 6))
-    }
-    let role = RoleSampling(temperature: 0, maxTokens: 32)
-    let arguments = TrainingArguments(learningRate: 0, epochs: 0, trained: .projector, seed: 1)
-    let prompts: PromptSet
-    do { prompts = try PromptSet(replacing: [:]) } catch { preconditionFailure("\(error)") }
-    var settings = RunSettings(
-      run: "decisions", prompts: prompts,
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) },
-      pretrain: arguments, finetune: arguments)
-    settings.roles.judge.sampling = RoleSampling(temperature: 0, maxTokens: Self.judgementTokens)
+    self.jobs = jobs
+    var settings = MachineSettings(run: "decisions")
     settings.verification = verification
-    // Every instruction is judged.
-    (settings.method.minNewInstructions, settings.method.checksJudge) = (0, false)
     machine = RunMachine(
       settings: settings, restored: RestoredRun(), address: { simulatedDigest($0.canonicalBytes) },
       at: .zero)
   }
 
-  /// Lets all workers join and imports the pool, so that the first jobs are handed out.
+  /// Lets all workers join and submits the first requests.
   public mutating func begin() {
     for worker in workers {
       take(
@@ -73,12 +54,31 @@ public struct DecisionTrial {
               kernelSet: "none", peerEndpoint: "", peerPublicKey: "", models: [])),
           from: worker))
     }
-    take(
-      .prepared(
-        RunInput(
-          recipe: CompetitiveRecipe(), teacher: simulatedDigest("teacher"),
-          student: simulatedDigest("student"),
-          hasPretraining: false, evaluationSets: []), pool: pool))
+    take(.phaseBegan(RunPhase("asking")))
+    submit()
+  }
+
+  /// Refills the window a quarter at a time, as `RequestStream` does.
+  private mutating func submit() {
+    let unsent = jobs - submitted
+    let room = min(unsent, machine.window - (submitted - ended))
+    guard room > 0, room >= min(unsent, machine.window / 4) else { return }
+    let requests = (submitted..<submitted + room).map(Self.request)
+    submitted += room
+    take(.submitted(requests, JobOutlook(unsubmitted: jobs - submitted)))
+  }
+
+  /// Six requests share an image, and their texts have a realistic length.
+  private static func request(_ number: Int) -> LabeledRequest {
+    let image = number / 6
+    let text = "What is the person on the left of picture \(image) holding, and why? (\(number))"
+    let request = GenerationRequest(
+      model: simulatedDigest("teacher"),
+      prompt: Prompt([.image(simulatedDigest("picture", UInt64(image))), .text(text)]),
+      sampling: Sampling(temperature: 0, maxTokens: 32, seed: 0))
+    return LabeledRequest(
+      JobArray("items", role: .teacher)[number], request,
+      address: simulatedDigest(request.canonicalBytes))
   }
 
   /// Simulates half a second: every worker sends a heartbeat and reports a job.
@@ -105,17 +105,16 @@ public struct DecisionTrial {
               job: job.job, attempt: job.attempt, address: job.address,
               outcome: .success(
                 GenerationResult(
-                  text: job.request.maxTokens == Self.judgementTokens
-                    ? "8 6" : "A cup of coffee, because it is cold there. (\(job.job))",
+                  text: "A cup of coffee, because it is cold there. (\(job.job))",
                   tokens: Array(repeating: isWrong ? 18 : 17, count: 12), stop: .stopToken,
                   promptTokens: 600)))
           ]), from: workers[place]))
       done += 1
+      submit()
     }
   }
 
   private let heldJobsMax = Limits().heldJobsMax
-  private static let judgementTokens = 8
 
   private mutating func take(_ event: Event) {
     for effect in machine.handle(event, at: now) {
@@ -124,9 +123,7 @@ public struct DecisionTrial {
         guard let place = Int(worker.name.dropFirst()) else { continue }
         held[place] += assignments
       case .request(.lookUp(let queries)): take(.lookedUp(asked: queries.map(\.job), found: []))
-      case .request(.buildDataset(let training)):
-        take(.datasetBuilt(training, dataset: simulatedDigest("samples"), samples: 1))
-      case .persist(.phase(.augmenting)): isOver = true
+      case .request(.deliver(let delivered)): ended += delivered.count
       case .note(.corruptsResults): resultsUntilFound = resultsOfFirst
       case .send, .persist, .note, .request: continue
       }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A queue in the order of simulated time. Elements for the same time keep the order in which they
 /// were scheduled.

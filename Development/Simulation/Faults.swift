@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// The kinds of faults that can occur in a simulated history.
 public struct FaultSet: OptionSet, Hashable, Sendable {
@@ -112,8 +112,15 @@ struct FaultPlan: Sendable {
   var healAt: Duration
   /// The worker that lies, if there is one: the last.
   var hostile: Int?
-  /// The faulty worker, which corrupts one in `every` results.
-  var faultyWorker: (number: Int, every: Int)?
+  var faultyWorker: Corruption?
+
+  /// A worker that corrupts one in `every` results, once `afterTrainings` training runs have
+  /// finished.
+  struct Corruption {
+    var number: Int
+    var every: Int
+    var afterTrainings: Int
+  }
 
   /// - Parameter workers: the number of honest workers.
   init(_ faults: FaultSet, workers: Int, seed: UInt64) {
@@ -128,7 +135,9 @@ struct FaultPlan: Sendable {
     }
     if faults.contains(.wrongResults) {
       var draw = SeededRandom(seed: seed, "wrong worker")
-      faultyWorker = (draw.below(workers), every: seed.isMultiple(of: 2) ? 10 : 2)
+      faultyWorker = Corruption(
+        number: draw.below(workers), every: seed.isMultiple(of: 2) ? 10 : 2,
+        afterTrainings: draw.below(2))
     }
     failures = FaultPlan.failures(faults, workers: workers, seed: seed)
     let window = faults.isEmpty ? 0.0 : 20 + 80 * random.unit()
@@ -223,7 +232,7 @@ struct FaultPlan: Sendable {
       failing.allSatisfy { isBroken($0.worker) || isHostile($0.worker) }
         // Other faults may have kept all honest workers away.
         && (actions.count > 2 || failing.contains { isBroken($0.worker) })
-    case .notFinite, .badRecords, .noUsableResults, .noInstructions, .noSamples: false
+    case .notFinite, .tooManyQuarantined, .noUsableResults: false
     }
   }
 }

@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// The latest events of a history. They are turned into text only when they are printed.
 struct History {
@@ -41,7 +41,7 @@ private func text(of happening: SimulatedEvent) -> String {
   case .toPeer(let message, let sender, let worker): "\(sender) → \(worker): \(message)"
   case .tick: "tick"
   case .synced: "synced"
-  case .prepared: "prepared"
+  case .toRecipe(let input, _): "recipe: \(input)"
   case .answered(let event, _): "answered: \(event)"
   case .worker(let worker, let timer): "\(worker): \(timer)"
   case .fault(let action): "fault: \(action)"

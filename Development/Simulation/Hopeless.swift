@@ -1,7 +1,6 @@
-import CoordinatorCore
-import Distillation
-import Domain
-import ExchangePlan
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
 
 /// A task that no worker can complete, in some of the simulated worlds. The run must abort with
 /// this reason.
@@ -9,11 +8,10 @@ enum Hopeless: Hashable, Sendable {
   /// One training sample has an unreadable image.
   case sample(TrainingID, step: Int, rank: Int)
   case notFinite(TrainingID, step: Int)
-  case noSamples(TrainingID)
   /// The files of a model are corrupt, or no worker has enough memory for it.
   case model(Digest, JobFailure)
-  /// This many of the instructions are too long.
-  case questions(tooLong: Int, of: Int)
+  /// This many of the items are too long.
+  case items(tooLong: Int, of: Int)
 }
 
 extension World {
@@ -21,23 +19,20 @@ extension World {
   mutating func becomeHopeless(seed: UInt64) {
     var random = SeededRandom(seed: seed, "hopeless")
     guard random.below(6) == 0 else { return }
-    let training = captions > 0 && random.below(2) == 0 ? .pretraining : TrainingID(iteration: 1)
-    let model = random.below(2) == 0 ? input.teacher : input.student
-    switch random.below(7) {
+    let trainings = workload.trainingsWithSteps.prefix(2)
+    guard let training = random.shuffled(Array(trainings)).first else { return }
+    let model = random.below(2) == 0 ? workload.teacher : workload.start.student
+    switch random.below(6) {
     case 0, 1: hopeless = .sample(training, step: random.below(2), rank: random.below(3))
     case 2: hopeless = .notFinite(training, step: random.below(2))
-    case 3: hopeless = .noSamples(training)
-    case 4: hopeless = .model(model, .modelUnusable(model, "a shard is missing"))
-    case 5: hopeless = .model(model, .outOfMemory("20 GiB are needed"))
+    case 3: hopeless = .model(model, .modelUnusable(model, "a shard is missing"))
+    case 4: hopeless = .model(model, .outOfMemory("20 GiB are needed"))
     default:
       let count = random.below(2) == 0 ? 4 : 30
       let tooLong = count == 4 ? 4 : 11 + random.below(10)
-      hopeless = .questions(tooLong: tooLong, of: count)
-      pool = (1...count).map { number in
-        Instruction(
-          id: InstructionID(Int64(number)), images: [],
-          text: number > tooLong ? "question number \(number) here ?" : "\(poison) \(number)",
-          type: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
+      hopeless = .items(tooLong: tooLong, of: count)
+      workload.start.items = (0..<count).map { number in
+        Workload.Item(text: "\(number < tooLong ? poison : "item") \(number)")
       }
     }
   }
@@ -78,10 +73,8 @@ extension RunFailure {
     case .training(let training, _, _): "\(training) cannot be computed"
     case .notFinite(let training, let step, _): "\(training) step \(step) is not finite"
     case .model(let model, _, _): "model \(model)"
-    case .badRecords(let phase, _, _, _, _): "too much was quarantined while \(phase)"
-    case .noUsableResults(let phase, _, _, _): "no usable results from \(phase)"
-    case .noInstructions: "no first instructions"
-    case .noSamples(let training): "\(training) has no samples"
+    case .tooManyQuarantined(let summary, _, _): "too much was quarantined in \(summary.phase.name)"
+    case .noUsableResults(let summary, _): "no usable results from \(summary.phase.name)"
     }
   }
 }

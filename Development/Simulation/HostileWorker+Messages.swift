@@ -1,8 +1,7 @@
-import CoordinatorCore
-import Distillation
-import Domain
-import ExchangePlan
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
+import ComdWorkerCore
 
 // The messages that the hostile worker forges.
 
@@ -105,12 +104,12 @@ extension Simulator {
     if hostile.isLucky() {
       let failures: [JobFailure] = [
         .blobUnavailable(digest(&hostile), ""), .imageUnreadable(digest(&hostile), ""),
-        .modelUnusable(world.input.teacher, ""), .outOfMemory(""), .machineFault(""),
+        .modelUnusable(world.workload.teacher, ""), .outOfMemory(""), .machineFault(""),
         .promptTooLong(tokens: ClosedRange.tokens.upperBound, limit: 0), .requestRefused(""),
       ]
       outcome = .failure(hostile.one(of: failures))
     } else if let request = stored?.job.request.generation {
-      // An instruction that crashes every worker has no result.
+      // A prompt that crashes every worker has no result.
       let hasNone = request.prompt.parts.contains {
         if case .text(let text) = $0 { text.contains(deadly) } else { false }
       }
@@ -251,6 +250,9 @@ extension Simulator {
 
   private func digest(_ hostile: inout HostileWorker) -> Digest {
     hostile.one(
-      of: [world.input.teacher, world.input.student, simulatedDigest("forged", hostile.draw())])
+      of: [
+        world.workload.teacher, world.workload.start.student,
+        simulatedDigest("forged", hostile.draw()),
+      ])
   }
 }

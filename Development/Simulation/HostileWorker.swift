@@ -1,7 +1,7 @@
-import CoordinatorCore
-import Domain
-import ExchangePlan
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
+import ComdWorkerCore
 
 /// A worker with a valid key that sends any message that the protocol allows.
 ///
@@ -82,7 +82,8 @@ struct HostileWorker {
 
   /// A number that the decoder accepts: an end of the range, or one close to a meaningful value.
   mutating func number(near known: Int, in range: ClosedRange<Int>) -> Int {
-    let (least, most) = (range.lowerBound, range.upperBound)
+    let least = range.lowerBound
+    let most = range.upperBound
     let near = [known - 1, known, known, known, known + 1].filter(range.contains)
     return one(of: [least, least + 1, most - 1, most] + near)
   }

@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// Keeps its own record of all leases, from the events and effects of the machine. Two live leases
 /// of one job are a violation, unless the machine announced the second as a speculation. Three
@@ -82,9 +82,9 @@ struct LeaseChecker {
       for job in leases.keys {
         leases[job]?.removeAll { $0.worker.name == worker.name && $0.worker != worker }
       }
-    case .phase, .instructionsAdded, .jobsCreated, .failed, .duplicate, .assessed, .proposed,
-      .trainingPlanned, .attemptOpened, .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved,
-      .checkpointed, .trainingFinished, .evaluated, .workerBusy, .stepCost, .distrusted:
+    case .phase, .jobsCreated, .failed, .duplicate, .modelWorked, .trainingPlanned, .attemptOpened,
+      .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved, .checkpointed, .trainingFinished,
+      .workerBusy, .stepCost, .distrusted:
       break
     }
   }

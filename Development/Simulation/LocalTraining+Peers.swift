@@ -1,7 +1,7 @@
-import CoordinatorCore
-import Domain
-import ExchangePlan
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
+import ComdWorkerCore
 
 // Messages between the members of a training run.
 

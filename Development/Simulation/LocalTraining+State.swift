@@ -1,7 +1,7 @@
-import CoordinatorCore
-import Domain
-import ExchangePlan
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
+import ComdWorkerCore
 
 // Loading and saving the state of a training run, and exporting the student.
 

@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// Checks the membership of training steps: all members can reach each other, and a worker that is
 /// excluded as slow really is slow.
@@ -20,20 +20,24 @@ struct MembershipChecker {
   private(set) var violations: [Violation] = []
 
   init(slowness: [String: Double], hostile: String?) {
-    (self.slowness, self.hostile) = (slowness, hostile)
+    self.slowness = slowness
+    self.hostile = hostile
   }
 
   /// Resets the record when a coordinator starts: all workers and links are reported again.
   mutating func restarted() { self = MembershipChecker(slowness: slowness, hostile: hostile) }
 
   mutating func observe(_ event: Event, _ effects: [Effect]) {
-    // A coordinator that is still reading its inputs has no training run yet and ignores reports.
+    // A coordinator ignores reports until its recipe has requested the training run.
     // Workers report every two seconds.
-    if case .prepared = event { brokenLinks = [:] }
+    if case .trainingRequested = event { brokenLinks = [:] }
     if case .received(.unreachable(let training, let peers), let worker) = event,
       workers.contains(worker), worker.name != hostile
     {
-      if training != self.training { (self.training, brokenLinks) = (training, [:]) }
+      if training != self.training {
+        self.training = training
+        brokenLinks = [:]
+      }
       brokenLinks[worker] = Set(peers.map(\.worker)).intersection(workers)
     }
     for effect in effects {

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // The simulated models: pure functions of the request, as real ones have to be.
 
@@ -22,31 +22,15 @@ func simulatedDigest(_ label: String, _ numbers: [UInt64]) -> Digest {
   return simulatedDigest(bytes)
 }
 
-/// The role of a simulated request. It is encoded in the token limit, because simulated models do
-/// not read prompts.
-enum SimulatedRole: Int {
-  case teacher = 11
-  case student = 12
-  case judge = 13
-  case augmentor = 14
-  case evaluation = 15
-}
-
-/// Every worker fails on an instruction that contains this word.
+/// Every worker fails on a prompt that contains this word.
 let poison = "poison"
-/// An instruction that contains this word crashes every process that answers it.
+/// A prompt that contains this word crashes every process that answers it.
 let deadly = "deadly"
-
-/// No encoder can read this image.
-let unreadableImage = simulatedDigest("unreadable")
 
 /// The outcome of an attempt at a job. The answer depends on the request alone.
 func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: Int) -> JobOutcome {
   for case .text(let text) in request.prompt.parts where text.contains(poison) {
     return .failure(.promptTooLong(tokens: 9000, limit: 8192))
-  }
-  if request.form.featureCount > 0, request.prompt.image == unreadableImage {
-    return .failure(.imageUnreadable(unreadableImage, "truncated"))
   }
   var random = SeededRandom(seed: address.words.0)
   // A temporary fault: it affects only the first attempt.
@@ -54,24 +38,11 @@ func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: In
   if attempt == 1, isUnlucky {
     return .failure(.blobUnavailable(simulatedDigest("picture"), "connection lost"))
   }
-  let text: String
-  var scores: JudgeScores?
-  switch SimulatedRole(rawValue: request.sampling.maxTokens) {
-  case .teacher, .student, .evaluation, nil: text = "answer \(random.below(1000))"
-  case .judge where request.form != .text:
-    let computed = JudgeScores(hundredths: 110 + 100 * random.below(9) + random.below(90), 700)
-    (text, scores) = (computed.description, computed)
-  case .judge:
-    text =
-      random.below(8) == 0
-      ? "The first one is nicer." : "\(1 + random.below(10)) \(1 + random.below(10))\nI think."
-  case .augmentor: text = simulatedProposal(&random)
-  }
   return .success(
     GenerationResult(
-      text: text, tokens: [Int32(random.below(1 << 20))], stop: .stopToken,
-      promptTokens: request.prompt.parts.count, logprobs: [-Float(1 + random.below(100)) / 8],
-      scores: scores, features: (0..<request.form.featureCount).map { _ in Float(random.unit()) }))
+      text: "answer \(random.below(1000))", tokens: [Int32(random.below(1 << 20))],
+      stop: .stopToken,
+      promptTokens: request.prompt.parts.count, logprobs: [-Float(1 + random.below(100)) / 8]))
 }
 
 /// Corrupts the text of about one result in `every`, sampled independently for each attempt.
@@ -85,11 +56,17 @@ func falsified(_ outcome: JobOutcome, _ assignment: Assignment, every: Int) -> J
 }
 
 extension Simulator {
+  /// How the worker corrupts its results at present; nil if it does not.
+  func corruption(by worker: SimulatedWorker) -> FaultPlan.Corruption? {
+    guard let faulty = plan.faultyWorker, faulty.number == worker.number else { return nil }
+    return store.finishedTrainings >= faulty.afterTrainings ? faulty : nil
+  }
+
   /// Whether the worker corrupts the gradient of a virtual rank.
   func falsifies(
     _ worker: SimulatedWorker, _ training: TrainingID, _ plan: StepPlan, _ rank: Int
   ) -> Bool {
-    guard let faulty = self.plan.faultyWorker, faulty.number == worker.number else { return false }
+    guard let faulty = corruption(by: worker) else { return false }
     var random = SeededRandom(
       seed: UInt64(training.iteration) << 32 | UInt64(plan.step), "falsified gradient",
       plan.attempt << 16 | UInt64(rank))
@@ -102,23 +79,6 @@ func check(of values: [Float]) -> UInt64 {
     values.flatMap { value in
       (0..<4).map { UInt8(truncatingIfNeeded: value.bitPattern >> ($0 * 8)) }
     })
-}
-
-private let words = [
-  "what", "where", "colour", "shape", "left", "right", "above", "person", "dog", "car", "table",
-  "why", "how", "many", "cup", "window", "light", "street", "hand", "sky", "holding", "near",
-  "behind", "largest", "small", "round", "green", "red", "number", "doing",
-]
-
-private func simulatedProposal(_ random: inout SeededRandom) -> String {
-  switch random.below(10) {
-  case 0: return ""
-  case 1: return "one\ntwo"
-  case 2, 3: return "what is in the picture ?"
-  default:
-    let length = 4 + random.below(4)
-    return (0..<length).map { _ in words[random.below(words.count)] }.joined(separator: " ") + " ?"
-  }
 }
 
 /// The number of weights of the simulated student: enough to detect a wrong order of summation.

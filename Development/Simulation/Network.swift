@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The simulated network: it delays, duplicates and loses messages.
 struct Network {

@@ -7,7 +7,7 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case ignoreAttempts
   /// A second result for a job is stored as if it had been accepted.
   case acceptTwins
-  /// Requests are distinguished only by model, image and token limit.
+  /// Requests are distinguished only by model and image.
   case coarseAddress
   /// The store forgets on a restart which worker has leased which job.
   case forgetLeases
@@ -19,18 +19,26 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case miscountSteps
   /// A model's answer depends on the attempt.
   case moodyModels
-  /// The store forgets on a restart which instructions belong to which iteration.
-  case forgetIterations
-  /// The store saves a new instruction with the text of its source instruction.
-  case repeatWords
-  /// The store loses the text of judgments in which the student's answer came first.
-  case loseWords
+  /// The store forgets on a restart which jobs of the phase were quarantined.
+  case forgetQuarantines
+  /// The store forgets on a restart which job numbers were used.
+  case forgetJobNumbers
+  /// The store finds no decision, so that a restart repeats finished phases.
+  case forgetDecisions
+  /// The store does not record that a new phase has discarded a job.
+  case forgetDiscards
+  /// The store loses the text of a result that is not from the first attempt.
+  case loseTexts
+  /// A retraction keeps the decisions that were derived from the faulty worker's results.
+  case keepDerivedDecisions
+  /// A look-up still finds retracted results.
+  case keepRetractedResults
   /// If several turns are synced together, the store writes the newest first.
   case syncBackwards
   /// A look-up finds results that were never stored.
   case inventResults
-  /// Requests to score an evaluation are forgotten.
-  case forgetScoring
+  /// The process does not tell the recipe of quarantined jobs.
+  case dropQuarantined
   /// A worker applies a step as soon as it has the sum, before the commit.
   case applyBeforeCommit
   /// A checkpoint holds the initial weights of the training run, whatever its step.
@@ -44,10 +52,10 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   /// The coordinator treats every training failure as temporary and as the worker's first, so it
   /// retries forever.
   case forgetFailures
-  /// The process finds no samples for the second fine-tuning.
-  case loseSamples
-  /// The store saves every assessment as unjudged.
-  case loseVerdicts
+  /// The process gives the recipe the student's jobs without their results.
+  case loseResults
+  /// The last training plan has no steps.
+  case planNoSteps
   /// The coordinator process drops the reports about broken links.
   case dropLinkReports
   /// Workers report their speed instead of their compute time.

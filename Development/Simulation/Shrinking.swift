@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A history that violates an invariant, with the fewest faults that were found to do so.
 public struct ShrunkHistory: Sendable {
@@ -36,7 +36,9 @@ public func shrink(seed: UInt64, faults: FaultSet, bug: PlantedBug? = nil) -> Sh
       let fewer = Array(parts[..<start] + parts[min(start + chunk, parts.count)...])
       let its = attempt(fewer)
       if its.violations.contains(where: { $0.kind == kind }) {
-        (parts, outcome, hasShrunk) = (fewer, its, true)
+        parts = fewer
+        outcome = its
+        hasShrunk = true
       } else {
         start += chunk
       }

@@ -1,6 +1,5 @@
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// The outcome of a simulated history.
 public struct SimulationOutcome: Sendable {
@@ -25,7 +24,7 @@ public struct SimulationOutcome: Sendable {
 
 /// Runs one history with faults and the same run without, and compares the results.
 ///
-/// The seed determines everything: the world (pool, images, judges), the number of workers, the
+/// The seed determines everything: the world (settings and workload), the number of workers, the
 /// fate of each message, each crash. The faults end after a while, and then the run has to finish
 /// in time.
 ///
@@ -39,7 +38,7 @@ public func simulate(
   simulate(seed: seed, faults: faults, bug: bug, fingerprinted: fingerprinted) { $0 }
 }
 
-/// Histories of projector pretraining only, with a single fault: in the second step, one of three
+/// Histories of one training run, with a single fault: in the second step, one of three
 /// workers is killed permanently just before a chosen event.
 struct KilledSteps {
   private let seed: UInt64
@@ -60,16 +59,18 @@ struct KilledSteps {
   ) {
     self.seed = seed
     world = World(seed: seed)
-    world.settings.method.iterations = 0
-    world.settings.pretrain.gradientFormat = gradientFormat
-    if let virtualRanks { world.settings.pretrain.virtualRanks = virtualRanks }
+    var random = SeededRandom(seed: seed, "killed steps")
+    var arguments = Workload.arguments(&random)
+    arguments.gradientFormat = gradientFormat
+    if let virtualRanks { arguments.virtualRanks = virtualRanks }
+    world.workload.phases = [.training(0, arguments)]
     plan = FaultPlan([], workers: 3, seed: seed)
     plan.slowness = slowness
     let undisturbed = Simulator(seed: seed, world: world, plan: plan)
     undisturbed.run()
     boundaries = undisturbed.boundaries
     weightsAfter = undisturbed.weightsAfter
-    expected = RunOutcome(undisturbed.store, completion: undisturbed.completion)
+    expected = RunOutcome(undisturbed.store)
   }
 
   /// - Parameter boundary: the number of the event, from 0.
@@ -81,7 +82,7 @@ struct KilledSteps {
     simulator.run()
     var violations = simulator.violations
     if violations.isEmpty {
-      violations = RunOutcome(simulator.store, completion: simulator.completion)
+      violations = RunOutcome(simulator.store)
         .differences(from: expected)
     }
     violations += simulator.stray.map { [$0] } ?? []
@@ -105,7 +106,7 @@ func simulate(
   let undisturbed = Simulator(
     seed: seed, world: world, plan: FaultPlan([], workers: 3, seed: seed))
   undisturbed.run()
-  let expected = RunOutcome(undisturbed.store, completion: undisturbed.completion)
+  let expected = RunOutcome(undisturbed.store)
   let workers = faults.workers(&random)
   let plan = reduced(FaultPlan(faults, workers: workers, seed: seed))
   let isAllConfirmed =
@@ -115,8 +116,10 @@ func simulate(
     expectedLosses: isAllConfirmed ? expected.losses : nil,
     weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
   simulator.run()
-  // Training that finished before the faulty worker was detected is not undone.
-  let isSame = isAllConfirmed || !simulator.store.mayBeCorrupted
+  // A training run that has finished between the first wrong result and its detection is not
+  // undone.
+  let isSame =
+    isAllConfirmed || simulator.store.trainingsAtDetection == plan.faultyWorker?.afterTrainings
   var violations = undisturbed.violations + simulator.violations
   if violations.isEmpty {
     violations =
@@ -125,7 +128,7 @@ func simulate(
           || world.explains(failure)
           ? [] : [.abortedWithoutCause(failure)]
       } else if isSame {
-        RunOutcome(simulator.store, completion: simulator.completion).differences(from: expected)
+        RunOutcome(simulator.store).differences(from: expected)
       } else {
         []
       }

@@ -1,7 +1,7 @@
-import CoordinatorCore
-import Domain
-import ExchangePlan
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExchangePlan
+import ComdWorkerCore
 
 /// An event that a worker's process has scheduled for itself.
 enum WorkerTimer: Hashable, Sendable {
@@ -191,7 +191,8 @@ extension Simulator {
     guard let (training, peers) = worker.peers else { return }
     let unreachable = peers.filter { peer in
       guard let number = workerNumbers[peer.name] else { return true }
-      let (here, there) = (Machine.worker(worker.number), Machine.worker(number))
+      let here = Machine.worker(worker.number)
+      let there = Machine.worker(number)
       return process(peer) == nil || !network.isOpen(from: here, to: there, at: now)
         || !network.isOpen(from: there, to: here, at: now)
     }
@@ -265,7 +266,7 @@ extension Simulator {
       result.text += " \(assignment.attempt)"
       outcome = .success(result)
     }
-    if let faulty = plan.faultyWorker, faulty.number == worker.number {
+    if let faulty = corruption(by: worker) {
       outcome = falsified(outcome, assignment, every: faulty.every)
     }
     let reports = worker.queue.finish([

@@ -1,14 +1,12 @@
-import CoordinatorCore
+import ComdCoordinatorCore
 
 /// Counts of events in a history. A check proves nothing if the situation it targets never occurs.
 public struct SimulationCounts: Hashable, Sendable {
   public var coordinatorCrashes = 0
-  /// Those of them that happened while the first instructions were generated.
-  public var bootstrappingCrashes = 0
   public var workerCrashes = 0
   /// Coordinator stalls that the coordinator detected.
   public var stalls = 0
-  /// Processes that an instruction crashed.
+  /// Processes that a job crashed.
   public var deaths = 0
   public var workersLost = 0
   public var linesBroken = 0
@@ -21,6 +19,8 @@ public struct SimulationCounts: Hashable, Sendable {
   public var restartsNoticed = 0
   public var failures = 0
   public var quarantined = 0
+  /// Unfinished jobs that were discarded when a phase began.
+  public var abandoned = 0
   public var twins = 0
   /// Late jobs that were given to a second worker.
   public var speculated = 0
@@ -45,6 +45,8 @@ public struct SimulationCounts: Hashable, Sendable {
   public var trainingFailures = 0
   /// Workers that were found to be faulty.
   public var faultyWorkers = 0
+  /// Those of them whose results were retracted.
+  public var retractions = 0
   /// Runs that aborted.
   public var aborted = 0
   /// Messages that a hostile worker has forged.
@@ -59,19 +61,20 @@ public struct SimulationCounts: Hashable, Sendable {
       ("lines broken", linesBroken), ("links broken", linksBroken), ("members slow", membersSlow),
       ("disconnected", disconnected),
       ("restarts noticed", restartsNoticed), ("failures", failures), ("quarantined", quarantined),
-      ("twins", twins),
+      ("abandoned", abandoned), ("twins", twins),
       ("speculated", speculated), ("stuck", stuck),
       ("steps aborted", stepsAborted), ("step time-outs", stepTimeouts),
       ("steps back", stepsBack), ("early stops", earlyStops), ("states loaded", statesLoaded),
       ("weights sent", weightsSent), ("moments sent", momentsSent),
       ("changes sent", changesSent), ("training failures", trainingFailures),
-      ("runs aborted", aborted), ("forged", forged),
+      ("runs aborted", aborted), ("forged", forged), ("retractions", retractions),
     ]
   }
 
   public static func += (a: inout SimulationCounts, b: SimulationCounts) {
     a.coordinatorCrashes += b.coordinatorCrashes
-    a.bootstrappingCrashes += b.bootstrappingCrashes
+    a.abandoned += b.abandoned
+    a.retractions += b.retractions
     a.membersFailed += b.membersFailed
     a.trainingFailures += b.trainingFailures
     a.aborted += b.aborted
@@ -122,7 +125,7 @@ public struct SimulationCounts: Hashable, Sendable {
     case .corruptsResults: faultyWorkers += 1
     case .joined, .refused, .suspected, .disconnected, .recovered, .left, .duplicateResultMismatch,
       .invalidMessage, .reachable, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .membersChanged,
-      .phase, .answersTruncated, .judgeChecked, .marginsUnknown, .proposalsUnusable:
+      .phase:
       break
     }
   }

@@ -1,7 +1,6 @@
-import Distillation
-import CoordinatorCore
-import Domain
-import WorkerCore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdWorkerCore
 
 /// A message between two members of a training run.
 struct PeerMessage: Hashable, Sendable {
@@ -30,8 +29,7 @@ indirect enum SimulatedEvent {
   case toWorker(CoordinatorMessage, WorkerID)
   case toPeer(PeerMessage, from: WorkerID, WorkerID)
   case tick(incarnation: Int)
-  /// The coordinator has read its settings and files.
-  case prepared(incarnation: Int)
+  case toRecipe(SimulatedRecipe.Input, incarnation: Int)
   case synced(incarnation: Int)
   /// The coordinator process has completed a request of its machine.
   case answered(Event, incarnation: Int)
@@ -48,14 +46,14 @@ final class Simulator {
   let bug: PlantedBug?
   let plan: FaultPlan
   var random: SeededRandom
-  var preparationTimes: SeededRandom
+  var recipeTimes: SeededRandom
   var now = Moment.zero
   var queue = EventQueue<SimulatedEvent>()
   var network: Network
   var store: StoreModel
-  /// The first instructions, once the coordinator has saved them; they survive a crash.
-  var instructionsFile: [Instruction]?
   var coordinator: CoordinatorProcess?
+  /// The recipe of the current coordinator.
+  var recipe: SimulatedRecipe
   var coordinatorStalledUntil = Moment.zero
   var diskSlowUntil = Moment.zero
   var incarnation = 0
@@ -65,27 +63,28 @@ final class Simulator {
   /// Uploaded weights and moments of shards; `manifests` lists the shards of each checkpoint.
   var blobs: [Digest: [Float]] = [:]
   var manifests: [Digest: [SavedShard]] = [:]
-  /// What probing has left; it is as durable as the store.
-  var classifiers: [TrainingID: Digest] = [:]
   var isHealed: Bool
-  var completion: Completion?
+  /// The recipe has run to its end.
+  var isFinished = false
   /// Why the run aborted.
   var failure: RunFailure?
   var history: History
-  /// Inputs and decisions of every coordinator process, if requested.
+  /// What the store saw of every coordinator process, if requested.
   var recording: [RecordedLife]?
   var leaseChecker: LeaseChecker
   var membershipChecker: MembershipChecker
   var violations: [Violation] = []
   /// Jobs whose results the coordinator has acknowledged.
   var acknowledged: Set<JobID> = []
+  /// Jobs that a recipe has been given.
+  var delivered: Set<JobID> = []
   /// Results that workers have finished, and when; `dealtWith`: those that the coordinator has
   /// durably processed.
   var finished: [FinishedResult: Moment] = [:]
   var dealtWith: Set<FinishedResult> = []
   var events = 0
   var counts = SimulationCounts()
-  /// Kills a worker before the event with this number in the second step of projector pretraining.
+  /// Kills a worker before the event with this number in the second step of the first training run.
   struct Kill {
     var worker: Int
     var boundary: Int
@@ -115,16 +114,18 @@ final class Simulator {
     recorded: Bool = false
   ) {
     recording = recorded ? [] : nil
-    (self.expectedLosses, self.weightsAfter) = (expectedLosses, weightsAfter)
+    self.expectedLosses = expectedLosses
+    self.weightsAfter = weightsAfter
     history = History(fingerprinted: fingerprinted)
     self.seed = seed
     self.world = world
     self.bug = bug
     random = SeededRandom(seed: seed, "history")
-    preparationTimes = SeededRandom(seed: seed, "preparation")
+    recipeTimes = SeededRandom(seed: seed, "recipe")
     self.plan = plan
     network = Network(plan, seed: seed)
     store = StoreModel(bug: bug)
+    recipe = SimulatedRecipe(world.workload, bug: bug)
     leaseChecker = LeaseChecker(duration: world.settings.timing.leaseDuration)
     isHealed = false
     let workers = plan.slowness.indices.map {
@@ -149,8 +150,7 @@ final class Simulator {
     // of CPU time has to retry the jobs that failed elsewhere.
     let share = (plan.failures.contains(.max) ? 3 : 1) * (plan.slowness.contains { $0 > 6 } ? 8 : 1)
     let limit = Moment(sinceStart: plan.healAt + Simulator.boundAfterHealing * share)
-    while violations.isEmpty, completion == nil, failure == nil, let (at, happening) = queue.next()
-    {
+    while violations.isEmpty, !isFinished, failure == nil, let (at, happening) = queue.next() {
       guard at <= limit else { break }
       now = at
       events += 1
@@ -161,13 +161,15 @@ final class Simulator {
     }
     if violations.isEmpty { checkEnd() }
     counts.twins = store.twins
+    counts.abandoned = store.abandoned
+    counts.retractions = store.retractions
   }
 
   private func killAtBoundary(before happening: SimulatedEvent) {
     guard store.trainings[.pretraining]?.stepsCommitted == 1 else { return }
     switch happening {
     case .toCoordinator, .toWorker, .toPeer, .worker, .synced: break
-    case .closed, .tick, .prepared, .answered, .fault, .restart: return
+    case .closed, .tick, .toRecipe, .answered, .fault, .restart: return
     }
     if let kill, kill.boundary == boundaries { end(workers[kill.worker]) }
     boundaries += 1
@@ -177,7 +179,7 @@ final class Simulator {
   private func isStalled(_ happening: SimulatedEvent, at: Moment) -> Bool {
     let until: Moment
     switch happening {
-    case .toCoordinator, .closed, .tick, .prepared, .synced, .answered:
+    case .toCoordinator, .closed, .tick, .toRecipe, .synced, .answered:
       until = coordinatorStalledUntil
     case .toWorker(_, let worker), .toPeer(_, _, let worker), .worker(let worker, _):
       until = workerNumbers[worker.name].map { workers[$0].stalledUntil } ?? .zero
@@ -206,8 +208,8 @@ final class Simulator {
       handle(.tick)
       queue.schedule(
         .tick(incarnation: incarnation), at: now + world.settings.timing.tickEvery)
-    case .prepared(let incarnation):
-      if incarnation == self.incarnation, coordinator != nil { prepared() }
+    case .toRecipe(let input, let incarnation):
+      if incarnation == self.incarnation { runRecipe(input) }
     case .synced(let incarnation):
       if incarnation == self.incarnation { synced() }
     case .answered(let event, let incarnation):
@@ -239,7 +241,6 @@ final class Simulator {
       guard coordinator != nil else { return }
       coordinator = nil
       counts.coordinatorCrashes += 1
-      if store.phase == .bootstrapping { counts.bootstrappingCrashes += 1 }
       queue.schedule(.restart(.coordinator), at: now + restartAfter)
     case .crash(.worker(let number), let restartAfter):
       guard workers[number].isRunning else { return }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The coordinator's disk: changes that were synced survive a crash, later ones do not.
 ///
@@ -7,9 +7,10 @@ struct StoreModel {
   enum State: Hashable {
     case open
     case leased(to: WorkerID)
-    case done(GenerationResult)
+    /// The index of its result in `rows`.
+    case done(row: Int)
     case quarantined
-    /// The job's work is done again.
+    /// The job is no longer needed, or its work is done again.
     case discarded
   }
 
@@ -17,29 +18,55 @@ struct StoreModel {
     var job: Job
     var givenTo: [String] = []
     var attempts: Int { givenTo.count }
-    var failedAttempts: Set<Int> = []
-    var failedOn: [String] = []
-    var holder: WorkerID?
+    var endedAttempts: Set<Int> = []
+    /// The name of the worker on which an attempt failed, by attempt.
+    var failures: [Int: String] = [:]
     var acceptedAttempt = 0
     var state = State.open
     var unconfirmed: [UnconfirmedResult] = []
-    /// Names of the workers that returned the accepted result.
-    var computedBy: Set<String> = []
+    /// Names of the workers that returned the accepted result in other attempts.
+    var confirmedBy: Set<String> = []
+
+    var isUnfinished: Bool {
+      switch state {
+      case .open, .leased: true
+      case .done, .quarantined, .discarded: false
+      }
+    }
+  }
+
+  /// The first result for an address. All jobs with that address share it.
+  struct ResultRow {
+    var result: GenerationResult
+    var job: JobID
+    var worker: String
+    var isRetracted = false
+  }
+
+  struct StoredDecision {
+    var value: Workload.Decision
+    /// The number of training runs that had finished when it was made.
+    var afterTraining: Int
   }
 
   var phase = RunPhase.preparing
-  var instructions: [Instruction] = []
-  var tuningIteration: [Int] = []
   /// In order of their numbers; job 1 has index 0.
   var jobs: [StoredJob] = []
-  var results: [Digest: GenerationResult] = [:]
-  var assessments: [RestoredRun.AssessedInstruction] = []
-  var proposals: [RestoredRun.Proposal] = []
+  /// The index of the first job of the phase.
+  var phaseStart = 0
+  /// The index of the first job after the last finished training run.
+  private(set) var derivedStart = 0
+  /// The jobs of each label, oldest first.
+  private(set) var labels: [JobLabel: [JobID]] = [:]
+  var rows: [ResultRow] = []
+  /// The rows that are not retracted, by address.
+  var results: [Digest: Int] = [:]
+  var decisions: [RunPhase: StoredDecision] = [:]
+  private var workingModels: Set<Digest> = []
   var trainings: [TrainingID: RestoredTraining] = [:]
   var losses: [TrainingID: [Double]] = [:]
   /// Committed steps whose gradients only one worker has computed.
   var unconfirmedSteps: [TrainingID: Set<Int>] = [:]
-  var evaluations: [EvaluationScore] = []
   var present: [String: WorkerID] = [:]
   /// The kernel set of each worker, in the order in which they joined.
   private(set) var kernelSets: [(worker: String, kernelSet: String)] = []
@@ -47,40 +74,40 @@ struct StoreModel {
   var twins = 0
   /// Names of the faulty workers.
   var distrusted: Set<String> = []
-  /// Whether a student was trained or the first instructions were imported before a faulty worker
-  /// was detected, or none was detected.
-  var mayBeCorrupted = true
-  private(set) var violations: [Violation] = []
+  var retractions = 0
+  /// Unfinished jobs that a later phase has discarded.
+  private(set) var abandoned = 0
+  /// The number of finished training runs when a faulty worker was detected.
+  var trainingsAtDetection: Int?
+  var violations: [Violation] = []
   let bug: PlantedBug?
 
   init(bug: PlantedBug?) { self.bug = bug }
 
+  var finishedTrainings: Int { trainings.values.count { $0.export != nil } }
+
   mutating func apply(_ change: Change) {
     switch change {
-    case .phase(let phase): self.phase = phase
-    case .instructionsAdded(let added, let iteration):
-      for instruction in added where instruction.id.number > Int64(instructions.count) {
-        instructions.append(bug == .repeatWords ? repeated(instruction) : instruction)
-        tuningIteration.append(iteration)
-      }
+    case .phase(let phase, let firstJob): begin(phase, firstJob: firstJob)
     case .jobsCreated(let created): for job in created { create(job) }
     case .leased(let id, let attempt, let worker): lease(id, attempt, worker)
     case .accepted(let report, let worker): accept(report, from: worker)
     case .unconfirmed(let report, let worker): keepUnconfirmed(report, from: worker)
     case .reused(let id, let address): reuse(id, address)
     case .failed(let report, let worker): fail(report, worker)
-    case .duplicate(let report, _, let equal):
+    case .duplicate(let report, let worker, let equal):
       if !equal { violations.append(.duplicateResultMismatch(report.job)) }
       if self[report.job]?.acceptedAttempt != report.attempt { twins += 1 }
-    case .quarantined(let id): update(id) { $0.state = .quarantined }
-    case .discarded(let id): update(id) { $0.state = .discarded }
-    case .assessed(let id, let iteration, let verdict):
-      let assessment = bug == .loseVerdicts ? Assessment.unjudged(lastText: "") : verdict
-      assessments.append(
-        RestoredRun.AssessedInstruction(
-          instruction: id, iteration: iteration, assessment: assessment))
-    case .proposed(let from, let iteration, let outcome):
-      proposals.append(RestoredRun.Proposal(from: from, iteration: iteration, outcome: outcome))
+      if equal { update(report.job) { $0.confirmedBy.insert(worker.name) } }
+    case .quarantined(let id):
+      update(id) { job in
+        job.state = .quarantined
+        job.unconfirmed = []
+      }
+    case .discarded(let id):
+      if bug != .forgetDiscards { update(id) { $0.state = .discarded } }
+      abandoned += 1
+    case .modelWorked(let model): workingModels.insert(model)
     case .trainingPlanned(let plan):
       trainings[plan.training] = RestoredTraining(
         plan: plan, attempt: trainings[plan.training]?.attempt ?? 0, stepsCommitted: 0,
@@ -101,8 +128,9 @@ struct StoreModel {
     case .stepConfirmed(let id, let step): unconfirmedSteps[id]?.remove(step)
     case .shardSaved: break
     case .checkpointed(let id, let checkpoint): trainings[id]?.plan.checkpoint = checkpoint
-    case .trainingFinished(let export): trainings[export.training]?.export = export
-    case .evaluated(let score): evaluations.append(score)
+    case .trainingFinished(let export):
+      trainings[export.training]?.export = export
+      derivedStart = jobs.count
     case .workerJoined(let worker, let kernelSet):
       present[worker.name] = worker
       if !kernelSets.contains(where: { $0 == (worker.name, kernelSet) }) {
@@ -117,7 +145,7 @@ struct StoreModel {
 
   /// The majority's kernel set, or the first on a tie; nil until a result depends on it.
   var kernelSet: String? {
-    guard !results.isEmpty || trainings.values.contains(where: { $0.stepsCommitted > 0 }) else {
+    guard !rows.isEmpty || trainings.values.contains(where: { $0.stepsCommitted > 0 }) else {
       return nil
     }
     let counts = Dictionary(kernelSets.map { ($0.kernelSet, 1) }, uniquingKeysWith: +)
@@ -132,26 +160,17 @@ struct StoreModel {
 
   /// The state that a coordinator reads when it starts.
   func restored() -> RestoredRun {
-    let wanted = jobs.filter { isUsedAgain($0.job.purpose) }
-    let ended = wanted.compactMap { stored -> EndedJob? in
-      guard case .done(let result) = stored.state else { return nil }
-      return EndedJob(
-        id: stored.job.id, purpose: stored.job.purpose, text: result.text,
-        isTruncated: result.stop.isTruncated, scores: result.scores, margin: result.margin)
-    }
-    return RestoredRun(
-      phase: phase, instructions: instructions,
-      tuningIteration: bug == .forgetIterations ? tuningIteration.map { _ in 1 } : tuningIteration,
-      jobs: wanted.compactMap { restored($0) }, ended: ended,
-      jobsCreated: Int64(jobs.count), assessments: assessments,
-      proposals: proposals,
+    RestoredRun(
+      phase: phase, jobs: jobs[phaseStart...].compactMap { restored($0) },
+      jobsDone: jobs[phaseStart...].count { if case .done = $0.state { true } else { false } },
+      jobsCreated: bug == .forgetJobNumbers ? 0 : Int64(jobs.count),
       trainings: trainings.keys.sorted().compactMap { trainings[$0] }.map { training in
         var training = training
         if bug == .forgetStepAttempt { training.attempt = 0 }
         training.firstUnconfirmed = unconfirmedSteps[training.plan.training]?.min()
         training.workers = Set(kernelSets.map(\.worker))
         return training
-      }, evaluations: evaluations, present: present.keys.sorted())
+      }, workingModels: workingModels.sorted(), present: present.keys.sorted())
   }
 
   private func restored(_ stored: StoredJob) -> RestoredJob? {
@@ -159,50 +178,40 @@ struct StoreModel {
     switch stored.state {
     case .open: state = .open
     case .leased(let worker): state = bug == .forgetLeases ? .open : .leased(to: worker)
-    case .quarantined: state = .quarantined
+    case .quarantined:
+      if bug == .forgetQuarantines { return nil }
+      state = .quarantined
     case .done, .discarded: return nil
     }
     return RestoredJob(
       job: stored.job, givenTo: bug == .forgetAttempts ? [] : stored.givenTo,
-      failedOn: stored.failedOn, state: state, unconfirmed: stored.unconfirmed)
+      failedOn: stored.failures.sorted { $0.key < $1.key }.map(\.value), state: state,
+      unconfirmed: stored.unconfirmed.sorted { $0.attempt < $1.attempt })
   }
 
   /// The result of a job, if it has one.
   func acceptedResult(of job: JobID) -> AcceptedResult? {
-    guard let stored = self[job], case .done(let result) = stored.state else { return nil }
+    guard let stored = self[job], case .done(let row) = stored.state else { return nil }
     return AcceptedResult(
       address: stored.job.address, attempt: stored.acceptedAttempt, givenTo: stored.givenTo,
-      result: result)
+      result: rows[row].result)
   }
 
-  private func isUsedAgain(_ purpose: JobKind) -> Bool {
-    switch (purpose, phase) {
-    case (.teacherAnswer, _), (.judgeCheck, _): true
-    case (.firstInstruction, _): phase == .bootstrapping
-    case (.studentAnswer(_, let own), .assessing(let present)),
-      (.judgement(_, let own, _, _), .assessing(let present)),
-      (.newInstruction(_, let own), .augmenting(let present)),
-      (.candidate(_, let own), .selecting(let present)),
-      (.features(_, _, let own), .probing(let present)),
-      (.evaluation(_, _, _, let own), .evaluating(let present)):
-      own == present
-    case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _),
-      (.candidate, _), (.features, _), (.prediction, _), (.fineTuning, _):
-      false
-    }
-  }
-
-  /// The instruction with the text of its source instruction.
-  private func repeated(_ instruction: Instruction) -> Instruction {
-    guard case .augmented(let source, _) = instruction.lineage else { return instruction }
-    var instruction = instruction
-    instruction.text = instructions[Int(source.number) - 1].text
-    return instruction
-  }
+  /// The answer to a look-up.
+  func result(at address: Digest) -> GenerationResult? { results[address].map { rows[$0].result } }
 
   mutating func update(_ id: JobID, _ change: (inout StoredJob) -> Void) {
     let place = Int(id.number) - 1
     if jobs.indices.contains(place) { change(&jobs[place]) }
+  }
+
+  /// A restart reads only the jobs of the current phase, so no earlier one may be unfinished.
+  private mutating func begin(_ next: RunPhase, firstJob: JobID) {
+    phase = next
+    phaseStart = min(Int(firstJob.number) - 1, jobs.count)
+    if let left = jobs[..<phaseStart].first(where: \.isUnfinished) {
+      violations.append(.jobLeftBehind(left.job.id, next))
+    }
   }
 
   private mutating func create(_ job: Job) {
@@ -211,6 +220,7 @@ struct StoreModel {
       return
     }
     jobs.append(StoredJob(job: job))
+    labels[job.label, default: []].append(job.id)
   }
 
   private mutating func lease(_ id: JobID, _ attempt: Int, _ worker: WorkerID) {
@@ -219,38 +229,50 @@ struct StoreModel {
     }
     update(id) { job in
       job.givenTo = Array(job.givenTo.prefix(attempt - 1)) + [worker.name]
-      job.holder = worker
       job.state = .leased(to: worker)
     }
   }
 
   private mutating func accept(_ report: JobReport, from worker: WorkerID) {
     guard case .success(var result) = report.outcome else { return }
-    if bug == .loseWords, case .judgement(_, _, .studentFirst, _) = self[report.job]?.job.purpose {
-      result.text = ""
-    }
+    if bug == .loseTexts, report.attempt > 1 { result.text = "" }
     if case .done = self[report.job]?.state { violations.append(.acceptedTwice(report.job)) }
-    results[report.address] = result
-    update(report.job) { job in
-      job.state = .done(result)
-      job.acceptedAttempt = report.attempt
-      let agreeing = job.unconfirmed.filter { $0.result == result }
-      job.computedBy = Set(agreeing.map(\.worker.name) + [worker.name])
+    let row = results[report.address] ?? rows.count
+    if row == rows.count {
+      rows.append(ResultRow(result: result, job: report.job, worker: worker.name))
+      results[report.address] = row
     }
+    update(report.job) { job in
+      job.acceptedAttempt = report.attempt
+      job.endedAttempts.insert(report.attempt)
+    }
+    finish(report.job, row: row)
   }
 
   private mutating func reuse(_ id: JobID, _ address: Digest) {
-    guard let result = results[address], self[id]?.job.address == address else {
+    guard let row = results[address], self[id]?.job.address == address else {
       violations.append(.reusedUnknown(id))
       return
     }
-    update(id) { $0.state = .done(result) }
+    finish(id, row: row)
+  }
+
+  private mutating func finish(_ id: JobID, row: Int) {
+    let result = rows[row].result
+    update(id) { job in
+      job.state = .done(row: row)
+      for other in job.unconfirmed
+      where other.attempt != job.acceptedAttempt && other.result == result {
+        job.confirmedBy.insert(other.worker.name)
+      }
+      job.unconfirmed = []
+    }
   }
 
   private mutating func fail(_ report: JobReport, _ worker: WorkerID) {
     update(report.job) { job in
-      guard job.failedAttempts.insert(report.attempt).inserted else { return }
-      job.failedOn.append(worker.name)
+      guard job.endedAttempts.insert(report.attempt).inserted else { return }
+      job.failures[report.attempt] = worker.name
       if case .leased = job.state, report.attempt == job.attempts { job.state = .open }
     }
   }

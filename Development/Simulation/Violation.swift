@@ -1,5 +1,5 @@
-public import CoordinatorCore
-public import Domain
+public import ComdCoordinatorCore
+public import ComdDomain
 
 /// An invariant that a history violated.
 public enum Violation: Hashable, Sendable, CustomStringConvertible {
@@ -23,16 +23,21 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case memberDiffers(WorkerID, TrainingID, step: Int)
   /// A result was reused that the store does not have under this address.
   case reusedUnknown(JobID)
-  case poolsDifferAfterRestart(machine: PoolSizes, store: PoolSizes)
-  case tooSimilar(InstructionID, InstructionID)
-  case judgedInOneOrder(InstructionID, iteration: Int)
-  /// A part of the final report differs from that of the run without faults.
-  case reportDiffers(ReportPart)
+  /// The recipe was given a job twice, or with an outcome that the store does not have.
+  case misdelivered(JobID)
+  /// A phase began while the store had an unfinished job of an earlier one.
+  case jobLeftBehind(JobID, RunPhase)
+  /// A restored machine has another number of ended jobs in its phase than the store.
+  case countDiffersAfterRestart(machine: Int, store: Int)
+  /// A phase ran to its end again, although its decision had not been retracted.
+  case decidedTwice(RunPhase)
+  /// A phase's decision differs from that of the run without faults.
+  case decisionDiffers(RunPhase)
   case notFinished(after: Duration, why: String)
   /// The run aborted, and none of its faults explains this.
   case abortedWithoutCause(RunFailure)
-  /// The run succeeded, but one of its phases had work and produced nothing.
-  case learnedNothing(RunPhase)
+  /// The run succeeded, but a training run that should have steps has none.
+  case learnedNothing(TrainingID)
   /// A step began with two members of which the first had reported that it cannot reach the second.
   case unreachableMember(WorkerID, WorkerID, step: Int)
   /// A member was excluded from a training run as too slow, although no other member is faster.
@@ -62,15 +67,15 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
     case .memberDiffers(let worker, let training, let step):
       "\(worker) has other weights after \(step) steps of \(training)"
     case .reusedUnknown(let job): "\(job) re-uses a result that is not there"
-    case .poolsDifferAfterRestart(let machine, let store):
-      "after a restart the machine has \(machine), the store \(store)"
-    case .tooSimilar(let a, let b): "\(a) was admitted beside \(b)"
-    case .judgedInOneOrder(let id, let iteration):
-      "\(id) was judged in one order only in iteration \(iteration)"
-    case .reportDiffers(let part): "the report's \(part) differ from the undisturbed run's"
+    case .misdelivered(let job): "\(job) was delivered twice, or not as it is stored"
+    case .jobLeftBehind(let job, let phase): "\(job) was unfinished when \(phase.name) began"
+    case .countDiffersAfterRestart(let machine, let store):
+      "after a restart the machine counts \(machine) ended jobs, the store \(store)"
+    case .decidedTwice(let phase): "\(phase.name) was decided twice"
+    case .decisionDiffers(let phase): "\(phase.name) was decided otherwise than undisturbed"
     case .notFinished(let time, let why): "not finished \(time) after the faults: \(why)"
     case .abortedWithoutCause(let failure): "aborted without a cause: \(failure)"
-    case .learnedNothing(let phase): "succeeded, but trained on nothing while \(phase)"
+    case .learnedNothing(let training): "succeeded, but \(training) has no steps"
     case .unreachableMember(let worker, let peer, let step):
       "step \(step) began with \(worker) and \(peer), which cannot reach each other"
     case .quickExcluded(let worker): "\(worker) was excluded as slow, but no worker is faster"
@@ -86,9 +91,9 @@ extension Violation {
     case acceptedTwice, acknowledgedLost, finishedLost, duplicateResultMismatch, twoLiveLeases,
       attemptReused
     case jobNumberReused, stepAttemptReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
-    case weightsDiffer, memberDiffers, reusedUnknown, poolsDifferAfterRestart
-    case tooSimilar, judgedInOneOrder
-    case reportDiffers, notFinished, abortedWithoutCause, learnedNothing
+    case weightsDiffer, memberDiffers, reusedUnknown, misdelivered, jobLeftBehind
+    case countDiffersAfterRestart, decidedTwice, decisionDiffers
+    case notFinished, abortedWithoutCause, learnedNothing
     case unreachableMember, quickExcluded, overflow, honestExcluded
   }
 
@@ -108,10 +113,11 @@ extension Violation {
     case .weightsDiffer: .weightsDiffer
     case .memberDiffers: .memberDiffers
     case .reusedUnknown: .reusedUnknown
-    case .poolsDifferAfterRestart: .poolsDifferAfterRestart
-    case .tooSimilar: .tooSimilar
-    case .judgedInOneOrder: .judgedInOneOrder
-    case .reportDiffers: .reportDiffers
+    case .misdelivered: .misdelivered
+    case .jobLeftBehind: .jobLeftBehind
+    case .countDiffersAfterRestart: .countDiffersAfterRestart
+    case .decidedTwice: .decidedTwice
+    case .decisionDiffers: .decisionDiffers
     case .notFinished: .notFinished
     case .abortedWithoutCause: .abortedWithoutCause
     case .learnedNothing: .learnedNothing
@@ -121,19 +127,4 @@ extension Violation {
     case .honestExcluded: .honestExcluded
     }
   }
-}
-
-/// How many instructions each pool has.
-public struct PoolSizes: Hashable, Sendable, CustomStringConvertible {
-  public var tuningPool: Int
-  public var cache: Int
-  public var description: String {
-    "\(tuningPool) in the tuning pool, \(cache) in the cache pool"
-  }
-}
-
-/// The parts of a report that must not depend on faults.
-public enum ReportPart: String, Hashable, Sendable, CaseIterable, CustomStringConvertible {
-  case pools, assessments, proposals, losses, evaluations, completion, quarantine
-  public var description: String { rawValue }
 }

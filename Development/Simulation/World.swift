@@ -1,106 +1,27 @@
-import ChatTemplates
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
-/// Settings and data of a simulated run: small, and different for every seed.
+/// Settings and workload of a simulated run: small, and different for every seed.
 struct World: Sendable {
-  var settings: RunSettings
-  var input: RunInput
-  /// As `TaskRecipe.selectsInProbing`.
-  var selectsInProbing = false
-  var pool: [Instruction]
-  /// Caption pairs for projector pretraining.
-  var captions: Int
+  var settings: MachineSettings
+  var workload: Workload
   /// A task that no worker can complete.
   var hopeless: Hopeless?
 
   init(seed: UInt64, _ faults: FaultSet = []) {
-    var random = SeededRandom(seed: seed, "world")
-    let images = (0..<(2 + random.below(3))).map { simulatedDigest("picture", UInt64($0)) }
-    // Some pools are larger, so that a phase lasts until a lost worker returns.
-    let count = random.below(10) == 0 ? 24 + random.below(16) : 4 + random.below(7)
-    pool = (1...count).map { number in
-      let isPoisoned = random.below(25) == 0
-      let isDeadly = random.below(60) == 0
-      return Instruction(
-        id: InstructionID(Int64(number)),
-        images: random.below(8) == 0 ? [] : [images[random.below(images.count)]],
-        text: isDeadly
-          ? "\(deadly) \(number)"
-          : isPoisoned ? "\(poison) \(number)" : "imported question number \(number) here ?",
-        type: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
-    }
-    let items = (0..<(1 + random.below(3))).map { item in
-      EvaluationQuestion(
-        images: random.below(3) == 0 ? [] : [images[random.below(images.count)]],
-        text: "examination \(item)")
-    }
-    captions = random.below(4) == 0 ? 0 : 4 + random.below(6)
-    input = RunInput(
-      recipe: CompetitiveRecipe(), teacher: simulatedDigest("teacher"),
-      student: simulatedDigest("student"),
-      hasPretraining: captions > 0,
-      evaluationSets: [
-        EvaluationQuestions(
-          name: "examination", items: items,
-          sampling: RoleSampling(temperature: 0, maxTokens: SimulatedRole.evaluation.rawValue))
-      ])
-    settings = World.settings(seed: seed, random: &random)
+    settings = World.settings(seed: seed)
     var draw = SeededRandom(seed: seed, "verification")
     if draw.below(3) == 0 { settings.verification = Verification(share: 0.5, seed: seed) }
     if faults.contains(.wrongResults) {
       settings.verification = Verification(share: seed.isMultiple(of: 2) ? 1 : 0.5, seed: seed)
     }
-    draw = SeededRandom(seed: seed, "held out")
-    if draw.below(8) == 0 {
-      input.validation = 0
-      // A run can stop early after its third iteration.
-      settings.method.iterations = seed.isMultiple(of: 2) ? 3 : 4
-    }
-    if draw.below(3) == 0 {
-      input.freshImages = (1...3).map { simulatedDigest("fresh picture", UInt64($0)) }
-    }
+    workload = Workload(seed: seed)
     if faults.contains(.repeatedFailures) { becomeHopeless(seed: seed) }
-    dropPool(seed: seed)
-    addSelection(seed: seed)
   }
 
-  private static func settings(seed: UInt64, random: inout SeededRandom) -> RunSettings {
-    let roles = Roles { role in
-      let simulated: SimulatedRole =
-        switch role {
-        case .teacher: .teacher
-        case .judge: .judge
-        case .augmentor: .augmentor
-        case .student: .student
-        }
-      return RoleSettings(
-        .plain, sampling: RoleSampling(temperature: 0.5, maxTokens: simulated.rawValue))
-    }
-    func arguments(_ part: Trainable) -> TrainingArguments {
-      TrainingArguments(
-        batch: 3, learningRate: 1, epochs: 2, trained: part, virtualRanks: 3 + random.below(6),
-        checkpointEvery: 2 + random.below(3), seed: 0)
-    }
-    var settings = RunSettings(
-      run: "simulated",
-      method: Method(iterations: 2, judgeAttempts: 2, seed: seed), prompts: shortPrompts(),
-      roles: roles,
-      pretrain: arguments(.projector), finetune: arguments(.projectorAndLanguage))
-    var draw = SeededRandom(seed: seed, "wire")
-    for part in [\RunSettings.pretrain, \.finetune] where draw.below(3) == 0 {
-      settings[keyPath: part].gradientFormat = .bf16
-    }
-    draw = SeededRandom(seed: seed, "early stopping")
-    if draw.below(4) == 0 { (settings.finetune.stopsEarly, settings.finetune.epochs) = (true, 3) }
-    draw = SeededRandom(seed: seed, "scores")
-    switch draw.below(8) {
-    case 0: settings.scores = .expected
-    case 1: settings.scores = .agreement
-    case 2: settings.scores = .preference
-    default: settings.scores = .written
-    }
+  private static func settings(seed: UInt64) -> MachineSettings {
+    var random = SeededRandom(seed: seed, "settings")
+    var settings = MachineSettings(run: "simulated")
     settings.reuse = random.below(2) == 0
     settings.limits.heldJobsMax = 1 + random.below(5)
     settings.limits.askedAheadMax = 1 + random.below(12)
@@ -118,17 +39,70 @@ struct World: Sendable {
     settings.timing.slowFactor = 2
     return settings
   }
+}
 
-  /// The texts are short because every request is hashed and no simulated model reads it.
-  private static func shortPrompts() -> PromptSet {
-    do {
-      return try PromptSet(replacing: [
-        .system: "s", .judge: "{question} 1: {answer_1} 2: {answer_2}",
-        .augmentor: "{question} {task}", .captions: "caption", .tasks: "conversation: c",
-        .bootstrap: "{task}",
-      ])
-    } catch {
-      preconditionFailure("the simulation's own prompts are sound: \(error)")
+extension Workload {
+  /// Two or three rounds of asking, training and following up, in most worlds after a training run
+  /// on fixed samples.
+  init(seed: UInt64) {
+    var random = SeededRandom(seed: seed, "workload")
+    start = Decision(
+      items: Self.items(&random), student: simulatedDigest("student"),
+      replies: simulatedDigest("no replies"), samples: 4 + random.below(6))
+    phases = []
+    if random.below(4) > 0 { phases.append(.training(0, Self.arguments(&random))) }
+    // In some worlds, more of these jobs fail than any other phase would tolerate.
+    let failing = random.below(16) == 0 ? 12 : 0
+    let trials = (0..<1 + failing + random.below(3)).map { number in
+      Item(text: "\(number < failing ? poison : "trial") \(number)")
     }
+    phases.append(Phase(name: RunPhase("trying"), work: .tryOut(trials)))
+    for round in 1...(random.below(8) == 0 ? 3 : 2) {
+      var arguments = Self.arguments(&random)
+      if random.below(8) == 0 {
+        arguments.trained = .heads
+      } else if random.below(4) == 0 {
+        arguments.stopsEarly = true
+        arguments.epochs = 3
+      }
+      var followUp = Phase(name: RunPhase("following", iteration: round), work: .followUp)
+      followUp.keepsJobs = random.below(6) > 0
+      followUp.abandoned = random.below(3) == 0 ? 1 + random.below(8) : 0
+      let ask = Phase(name: RunPhase("asking", iteration: round), work: .ask)
+      phases += [ask, .training(round, arguments), followUp]
+    }
+  }
+
+  static func arguments(_ random: inout SeededRandom) -> TrainingArguments {
+    var arguments = TrainingArguments(
+      batch: 3, learningRate: 1, epochs: 2, trained: .all, virtualRanks: 3 + random.below(6),
+      checkpointEvery: 2 + random.below(3), seed: 0)
+    if random.below(3) == 0 { arguments.gradientFormat = .bf16 }
+    return arguments
+  }
+
+  private static func items(_ random: inout SeededRandom) -> [Item] {
+    let images = (0..<(2 + random.below(3))).map { simulatedDigest("picture", UInt64($0)) }
+    // Some worlds are larger, so that a phase lasts until a lost worker returns.
+    let count = random.below(10) == 0 ? 24 + random.below(16) : 4 + random.below(7)
+    var items: [Item] = []
+    for number in 0..<count {
+      if number > 0, random.below(10) == 0 {
+        items.append(items[random.below(number)])
+        continue
+      }
+      let word = random.below(60) == 0 ? deadly : random.below(25) == 0 ? poison : "item"
+      let image = random.below(8) == 0 ? nil : images[random.below(images.count)]
+      items.append(Item(text: "\(word) \(number)", image: image))
+    }
+    return items
+  }
+}
+
+extension Workload.Phase {
+  static func training(_ number: Int, _ arguments: TrainingArguments) -> Self {
+    Self(
+      name: RunPhase("training", iteration: number),
+      work: .train(TrainingID(iteration: number), arguments))
   }
 }

@@ -26,8 +26,6 @@ tests:
         values: 0x20 1x10 0x149
       - series: comd_worker_invalid_messages_total{job="comd", instance="a", worker="w1"}
         values: 3x180
-      - series: comd_journal_ended{job="comd", instance="a"}
-        values: 0x180
     promql_expr_test:
       - expr: count(last_over_time(ALERTS{alertstate="firing"}[3h]))
         eval_time: 3h
@@ -142,8 +140,6 @@ tests:
         values: 0x10 1x110
       - series: comd_worker_invalid_messages_total{job="comd", instance="a", worker="w1"}
         values: 0x40 2x80
-      - series: comd_journal_ended{job="comd", instance="a"}
-        values: 0x80 1x40
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -161,4 +157,3 @@ tests:
         eval_time: 2h
         exp_samples:
           - { labels: '{alertname="ComdFailures"}', value: 1 }
-          - { labels: '{alertname="ComdJournalEnded"}', value: 1 }

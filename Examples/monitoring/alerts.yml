@@ -86,12 +86,3 @@ groups:
             The messages were dropped; see the coordinator's log for details. Make sure that the
             worker runs the same version of comd as the coordinator. If it does, test the machine's
             memory, or revoke the worker with `comd revoke {{ $labels.worker }}`.
-
-      - alert: ComdJournalEnded
-        expr: comd_journal_ended == 1
-        labels: { severity: ticket }
-        annotations:
-          summary: The run at {{ $labels.instance }} has stopped recording its journal.
-          description: >-
-            Run `comd status` for the cause. The run continues, but `comd replay` will not cover the
-            rest of it.

@@ -43,7 +43,12 @@ FINETUNE = {"learning_rate": 3e-4, "lora": {"r": 16, "lora_alpha": 32}}
 # `longer` is `plain` with three epochs instead of one, at the learning rates of a task's student.
 LONGER = {"num_train_epochs": 3, "learning_rate": 1e-3, "projector_learning_rate": 1e-4}
 # The codes of Sources/Coordinator/Store/Codes.swift.
-PURPOSES = {"answers": 0, "judgments": 2, "new instructions": 3}
+# Patterns for the names of job arrays in a run's database.
+ARRAYS = {
+    "answers": "teacher answers",
+    "judgments": "judgments *",
+    "new instructions": "new instructions *",
+}
 NORMAL = statistics.NormalDist().inv_cdf(0.975)
 
 
@@ -119,8 +124,11 @@ def letters(model, name, test, chosen):
 def requests(run):
     """What the requests of a finished run were for. Its report does not count the judge's."""
     with contextlib.closing(sqlite3.connect(run / "run.sqlite")) as database:
-        jobs = dict(database.execute("SELECT purpose, count(*) FROM jobs GROUP BY purpose"))
-    return {what: jobs[code] for what, code in PURPOSES.items() if code in jobs}
+        query = "SELECT count(*) FROM jobs WHERE array GLOB ?"
+        jobs = {
+            what: database.execute(query, [name]).fetchone()[0] for what, name in ARRAYS.items()
+        }
+    return {what: count for what, count in jobs.items() if count}
 
 
 def cell(right, baseline):

@@ -1,10 +1,9 @@
-import BlobStore
-import Settings
-import Store
-import Transformer
+import ComdBlobStore
+import ComdSettings
+import ComdStore
+import ComdTransformer
 
-/// Why an operation failed. Each message says what happened, where, and what to do. It names
-/// options as the command line spells them: `--max-teacher-requests` is `maxTeacherRequests`.
+/// Why an operation failed. Each message says what happened, where, and what to do.
 public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
   /// An option, a config file or a path cannot be used as it is.
   case invalidInput(String)
@@ -32,6 +31,16 @@ public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
       self = .invalidInput("\(error)")
     case is CancellationError: self = .stopped("stopped")
     default: self = .failed("\(error)")
+    }
+  }
+
+  /// Classifies an error, and words it for a caller of the public API.
+  init(forLibrary error: any Error) {
+    switch ComdError(error) {
+    case .invalidInput(let message): self = .invalidInput(LibraryWording.translate(message))
+    case .unanswered(let message): self = .unanswered(LibraryWording.translate(message))
+    case .stopped(let message): self = .stopped(LibraryWording.translate(message))
+    case .failed(let message): self = .failed(LibraryWording.translate(message))
     }
   }
 }

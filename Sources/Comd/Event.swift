@@ -1,4 +1,4 @@
-package import CoordinatorCore
+package import ComdCoordinatorCore
 package import Logging
 
 /// What the library reports while it works. It prints nothing itself.
@@ -40,11 +40,17 @@ package struct Reporter: Sendable {
     self.send = send
     serviceLog = { label in
       Logger(label: label) { _ in
-        EventLog { send($0.level < .warning ? .info("\($0.message)") : .warning("\($0.message)")) }
+        EventLog { entry in
+          let message = "\(entry.message)"
+          send(entry.level < .warning ? .info(message) : .warning(message))
+        }
       }
     }
     onStatus = { send(.progress(ProgressUpdate($0))) }
   }
+
+  /// Discards all events.
+  static var silent: Reporter { Reporter { _ in } }
 
   package func info(_ message: String) { send(.info(message)) }
   package func warning(_ message: String) { send(.warning(message)) }
@@ -68,7 +74,9 @@ package struct ProgressMeter: Sendable {
   package func update(_ completed: Int, of total: Int? = nil, isFinal: Bool = false) {
     var update = first
     update.total = total ?? first.total
-    (update.completed, update.isFinal, update.elapsed) = (completed, isFinal, .now - start)
+    update.completed = completed
+    update.isFinal = isFinal
+    update.elapsed = .now - start
     send(.progress(update))
   }
 }
@@ -103,6 +111,13 @@ package struct EventLog: LogHandler {
   }
 
   package func log(event: LogEvent) { write(event) }
+}
+
+/// Like `Reporter.map`, for a step that is too short to be reported as a phase.
+func mapConcurrently<Element: Sendable, Output: Sendable>(
+  _ elements: [Element], _ transform: @escaping @Sendable (Element) async throws -> Output
+) async throws -> [Output] {
+  try await Reporter.silent.map(elements, "", unit: "", transform)
 }
 
 extension Reporter {

@@ -13,31 +13,6 @@ package func write(_ data: Data, toFile path: String) throws {
   try data.write(to: url, options: .atomic)
 }
 
-/// Creates a new folder for a command's temporary files; the caller removes it. Those that killed
-/// processes have left are removed here: a folder is locked for as long as its process lives.
-package func makeScratchFolder(_ command: String) throws -> String {
-  // Not the name that comd 1.x uses: its folders have no lock, and may be in use.
-  let prefix = "comd-scratch-\(command)-"
-  for name in (try? FileManager.default.contentsOfDirectory(atPath: NSTemporaryDirectory())) ?? []
-  where name.hasPrefix(prefix) && UUID(uuidString: String(name.dropFirst(prefix.count))) != nil {
-    let old = open(NSTemporaryDirectory() + name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-    var status = stat()
-    if fstat(old, &status) == 0, status.st_uid == getuid(), flock(old, LOCK_EX | LOCK_NB) == 0 {
-      try? FileManager.default.removeItem(atPath: NSTemporaryDirectory() + name)
-    }
-    close(old)
-  }
-  let scratch = NSTemporaryDirectory() + prefix + UUID().uuidString
-  // It gets its name once it is locked. The descriptor stays open.
-  let isMade = mkdir(scratch + "~", 0o700) == 0
-  flock(open(scratch + "~", O_RDONLY | O_DIRECTORY | O_CLOEXEC), LOCK_EX | LOCK_NB)
-  guard isMade, rename(scratch + "~", scratch) == 0 else {
-    throw ComdError.failed(
-      "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
-  }
-  return scratch
-}
-
 /// Checks that an option names a new or empty file, or a device, so that nothing is overwritten.
 package func requireNew(_ option: String, file path: String) throws {
   var status = stat()
@@ -83,6 +58,23 @@ package func requireNoLink(_ path: String) throws {
       "\(path) is a symbolic link, through which comd would overwrite another file: delete it, or "
         + "replace it with a copy")
   }
+}
+
+/// Refuses to create a run in a folder in which other users could read it.
+///
+/// The library leaves its host's umask alone, so only the folder's mode protects the files. A new
+/// or empty folder is made private, but one with the user's other files is not changed. For a run
+/// that already exists this is only a warning, because its owner may have shared it on purpose.
+func requirePrivate(runFolder folder: String, _ reporter: Reporter) throws {
+  var status = stat()
+  guard stat(folder, &status) == 0, status.st_mode & 0o077 != 0,
+    let names = try? FileManager.default.contentsOfDirectory(atPath: folder), !names.isEmpty
+  else { return }
+  let problem = "other users can access \(folder), and so the run's images and answers"
+  guard names.contains("run.sqlite") else {
+    throw ComdError.invalidInput("\(problem): use a new folder, or change its mode to 700")
+  }
+  reporter.warning(problem)
 }
 
 /// The absolute path, without symbolic links.

@@ -1,11 +1,11 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 public import Foundation
-import Tasks
+import ComdTasks
 
 /// A student in memory, which answers the task that it was trained for.
 ///
-///     let student = try Student.load("runs/first/student")
+///     let student = try await Student.load("runs/first/student")
 ///     let prediction = try await student.predict(imageAt: "photo.jpg")
 ///
 /// Its answers are those of `comd predict`. Concurrent calls are batched.
@@ -17,7 +17,7 @@ public struct Student: Sendable {
   /// The allowed answers; nil for free text or JSON.
   public var choices: [String]? { predictor.task.choices?.names }
 
-  /// Loads the weights. It blocks, for a download also for minutes.
+  /// Loads the weights, after downloading them if they are on the Hub and not in its cache.
   ///
   /// - Parameters:
   ///   - model: the folder `student` of a run with a prompt, or its Hugging Face Hub ID.
@@ -28,13 +28,14 @@ public struct Student: Sendable {
   public static func load(
     _ model: String, options: InferenceOptions = InferenceOptions(), fallback: Fallback? = nil,
     onEvent: @escaping EventHandler = { _ in }
-  ) throws(ComdError) -> Student {
-    do {
-      let plan = try PredictionPlan(
-        student: model, options: options, fallback: fallback, Reporter(onEvent))
-      return Student(predictor: try plan.predictor(on: plan.load()))
-    } catch {
-      throw ComdError(error)
+  ) async throws(ComdError) -> Student {
+    let reporter = Reporter.forLibrary(onEvent)
+    return try await libraryCall {
+      try await onOwnThread {
+        let plan = try PredictionPlan(
+          student: model, options: options, fallback: fallback, reporter)
+        return Student(predictor: try plan.predictor(on: plan.load()))
+      }
     }
   }
 
@@ -42,7 +43,7 @@ public struct Student: Sendable {
   ///
   /// - Throws: `unanswered` if the file is missing or cannot be decoded.
   public func predict(imageAt path: String) async throws(ComdError) -> Prediction {
-    do { return try await predictor.predict(file: path).get() } catch { throw ComdError(error) }
+    try await libraryCall { try await predictor.predict(file: path).get() }
   }
 
   /// Answers the task for an encoded image, such as the content of a JPEG file.
@@ -50,22 +51,20 @@ public struct Student: Sendable {
   /// - Throws: `unanswered` if it cannot be decoded.
   public func predict(image data: Data) async throws(ComdError) -> Prediction {
     let image = InputImage([UInt8](data), name: "the image")
-    do { return try await predictor.predict(image).get() } catch { throw ComdError(error) }
+    return try await libraryCall { try await predictor.predict(image).get() }
   }
 
   /// Answers the task for many image files, in batches.
   ///
   /// - Returns: one result for each path, in the same order. A failure is `unanswered`.
   /// - Throws: an error that concerns all images.
-  public func predict(imagesAt paths: [String]) async throws(ComdError) -> [Result<
-    Prediction, ComdError
-  >] {
-    do {
-      return try await predictor.reporter.map(paths, "predicting", unit: "images") {
-        try await predictor.predict(file: $0)
+  public func predict(imagesAt paths: [String]) async throws(ComdError)
+    -> [Result<Prediction, ComdError>]
+  {
+    try await libraryCall {
+      try await predictor.reporter.map(paths, "predicting", unit: "images") { path in
+        try await predictor.predict(file: path).mapError { ComdError(forLibrary: $0) }
       }
-    } catch {
-      throw ComdError(error)
     }
   }
 }

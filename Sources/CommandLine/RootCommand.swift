@@ -1,6 +1,7 @@
 package import ArgumentParser
-import COpenFiles
-import CoordinatorRuntime
+import CComdOpenFiles
+import ComdBlobStore
+import ComdCoordinatorRuntime
 import Foundation
 
 /// The root command. Each subcommand has a file of its own under `Commands`.
@@ -30,7 +31,7 @@ package struct RootCommand: AsyncParsableCommand {
         name: "Run",
         subcommands: [
           Init.self, RunCommand.self, Label.self, ReviewCommand.self, Report.self,
-          ShowInstruction.self, Replay.self,
+          ShowInstruction.self,
         ]),
       CommandGroup(name: "Cluster", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(
@@ -53,10 +54,13 @@ package struct RootCommand: AsyncParsableCommand {
 }
 
 /// Runs this process's command line, then exits.
+///
+/// The settings of the whole process are made here, because the library must not change its host's.
 package func runProgram(_ root: any ParsableCommand.Type) async {
   leaveNoMemoryBehind()
   endAtOnceWhenAborted()
   co_raise_open_files()
+  restrictUmaskOnClaim()
   ArgumentSecrets.hideFromProcessList()
   exit(await execute(Array(CommandLine.arguments.dropFirst()), root: root).rawValue)
 }

@@ -1,5 +1,5 @@
 public import Foundation
-import Locations
+import ComdLocations
 
 /// The environment for a child process, with API keys removed so that code shipped with a
 /// third-party model cannot read them.

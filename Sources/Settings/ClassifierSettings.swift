@@ -1,8 +1,8 @@
-import Distillation
-public import Domain
+import ComdDistillation
+public import ComdDomain
 import Foundation
-import Locations
-import Tasks
+import ComdLocations
+import ComdTasks
 
 /// `models.student.encoder` in `cluster.yaml`: the student is a vision encoder with heads.
 public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
@@ -26,8 +26,11 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
       }
       func exists(_ path: String) -> Bool { FileManager.default.fileExists(atPath: resolved(path)) }
       model = text
-      if !exists(text), let parts = text.wholeMatch(of: /(.+?):([0-9]{1,5})(?::([0-9]{1,5}))?/) {
-        (model, pixels, layers) = (String(parts.1), Int(parts.2), parts.3.flatMap { Int($0) })
+      let pattern = /(?<model>.+?):(?<pixels>[0-9]{1,5})(?::(?<layers>[0-9]{1,5}))?/
+      if !exists(text), let parts = text.wholeMatch(of: pattern) {
+        model = String(parts.model)
+        pixels = Int(parts.pixels)
+        layers = parts.layers.flatMap { Int($0) }
       }
       hubName = HubName(model, exists: exists)
       model = hubName?.description ?? resolved(model)
@@ -59,15 +62,18 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
   public var description: String { encoders.map(\.description).joined(separator: ", ") }
 }
 
-extension ClusterSettings {
+extension RunSettings {
   /// Makes the student a classifier with a frozen encoder, with the defaults for that.
   public mutating func useClassifier(_ classifier: ClassifierSettings) {
     removeLoRA()
-    (self.classifier, models.student) = (classifier, .student(path: ""))
-    (finetune, minSteps.finetune) = (Self.classifierFinetuneDefault(seed: method.seed), nil)
+    self.classifier = classifier
+    models.student = .student(path: "")
+    finetune = Self.classifierFinetuneDefault(seed: method.seed)
+    minSteps.finetune = nil
   }
 
-  /// But for `trained`, these are for fine-tuning the encoder: docs/log/classifier.md.
+  /// Only the heads are trained by default. The other values apply if the encoder is fine-tuned
+  /// too: docs/log/classifier.md.
   static func classifierFinetuneDefault(seed: UInt64) -> TrainingArguments {
     var arguments = TrainingArguments(
       learningRate: 3e-5, warmupRatio: 0.05, epochs: 8, trained: .heads, virtualRanks: 4,
@@ -83,9 +89,13 @@ extension ClusterSettings {
       return "a classifier needs choices, or a schema whose fields are enums, booleans, sets of "
         + "enums, or ranges of up to 32 integers: name a vision-language model"
     }
-    let keys = [("engine", engine != nil), ("evaluate", !evaluate.isEmpty)]
-    let used = keys.first(where: \.1)?.0 ?? (hasPretraining ? "pretraining data" : nil)
-    return used.map { "a classifier cannot be combined with \($0): name a vision-language model" }
+    func conflict(with other: String) -> String {
+      "a classifier cannot be combined with \(other): name a vision-language model"
+    }
+    if engine != nil { return conflict(with: "engine") }
+    if !evaluate.isEmpty { return conflict(with: "evaluate") }
+    if hasPretraining { return conflict(with: "pretraining data") }
+    return nil
   }
 }
 

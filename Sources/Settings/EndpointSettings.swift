@@ -1,7 +1,7 @@
-public import Domain
-public import Formats
+public import ComdDomain
+public import ComdFormats
 import Foundation
-import Locations
+import ComdLocations
 
 /// A model served by an OpenAI-compatible endpoint.
 public struct EndpointSettings: Hashable, Sendable {
@@ -22,7 +22,9 @@ public struct EndpointSettings: Hashable, Sendable {
   public var pixelMapping = PixelMapping.standard
 
   public init(url: String, model: String, key: KeySource? = nil) {
-    (self.url, self.model, self.key) = (url, model, key)
+    self.url = url
+    self.model = model
+    self.key = key
   }
 
   /// The URL without secrets, or its source if that cannot be read.
@@ -70,9 +72,14 @@ public enum KeySource: Hashable, Sendable, CustomStringConvertible {
 
   /// Reads `env:NAME` or `file:PATH`.
   public init?(written text: String) {
-    let (kind, name) = (text.prefix { $0 != ":" }, text.drop { $0 != ":" }.dropFirst())
-    guard !name.isEmpty, kind == "env" || kind == "file" else { return nil }
-    self = kind == "env" ? .environment(String(name)) : .file(String(name))
+    let kind = text.prefix { $0 != ":" }
+    let name = text.drop { $0 != ":" }.dropFirst()
+    if name.isEmpty { return nil }
+    switch kind {
+    case "env": self = .environment(String(name))
+    case "file": self = .file(String(name))
+    default: return nil
+    }
   }
 
   /// For messages. An unconventional name may be the key itself, as in `env:$NAME`.
@@ -103,7 +110,7 @@ public enum KeySource: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-extension ClusterSettings {
+extension RunSettings {
   /// The environment variables that hold API keys and secret URLs.
   public var keyVariables: Set<String> {
     Set(
@@ -122,7 +129,10 @@ public struct TokenPrice: Hashable, Sendable {
   public var input: Double
   public var output: Double
 
-  public init(input: Double, output: Double) { (self.input, self.output) = (input, output) }
+  public init(input: Double, output: Double) {
+    self.input = input
+    self.output = output
+  }
 
   public func cost(promptTokens: Int, replyTokens: Int) -> Double {
     (Double(promptTokens) * input + Double(replyTokens) * output) / 1e6

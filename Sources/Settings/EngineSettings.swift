@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// External commands that a worker runs for inference and training instead of the built-in engine.
@@ -28,11 +28,13 @@ public struct EngineSettings: Hashable, Sendable {
   }
 }
 
-extension ClusterSettings {
+extension RunSettings {
   /// Whether a role's model runs only on external engines, in which case it may have any
   /// architecture. Projector pretraining always uses the built-in engine.
   public func isExternal(_ role: ModelRole) -> Bool {
-    engine?.serve != nil && (role != .student || engine?.train != nil && !hasPretraining)
+    guard let engine, engine.serve != nil else { return false }
+    let isTrainedExternally = engine.train != nil && !hasPretraining
+    return role != .student || isTrainedExternally
   }
 
   /// A notice listing the roles whose answers cannot be verified, because servers are

@@ -1,4 +1,4 @@
-import Distillation
+import ComdDistillation
 
 /// The filters between the teacher's answers and the training data: `filters` in `cluster.yaml`.
 ///

@@ -1,14 +1,14 @@
-public import Distillation
+public import ComdDistillation
 import Foundation
 
-extension ClusterSettings {
+extension RunSettings {
   /// The built-in prompts, except those for which the folder `prompts` has a replacement. A task
   /// has no system prompt.
   ///
   /// - Throws: a problem for each file that is not named after a prompt, cannot be read, or lacks
   ///   something that its role needs.
   public func loadPrompts() throws(SettingsError) -> PromptSet {
-    var set = try Settings.loadPrompts(folder: prompts)
+    var set = try ComdSettings.loadPrompts(folder: prompts)
     if task != nil { set.system = "" }
     return set
   }

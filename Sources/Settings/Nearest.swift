@@ -7,7 +7,9 @@ public func nearest(to word: String, among candidates: [String]) -> String? {
   for candidate in candidates {
     let distance = editDistance(word, candidate)
     let limit = max(1, max(word.count, candidate.count) / 3)
-    if distance <= limit, distance < best?.distance ?? Int.max { best = (candidate, distance) }
+    if distance > limit { continue }
+    if let best, best.distance <= distance { continue }
+    best = (candidate, distance)
   }
   return best?.candidate
 }
@@ -29,7 +31,8 @@ public func editDistance(_ a: String, _ b: String) -> Int {
       }
       row.append(best)
     }
-    (beforeLast, last) = (last, row)
+    beforeLast = last
+    last = row
   }
   return last[b.count]
 }

@@ -1,10 +1,10 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Tasks
+import ComdTasks
 
-extension ClusterSettings {
+extension RunSettings {
   /// The settings that a run's results depend on, by their key in `cluster.yaml`. A run does not
   /// resume if one of them has changed.
   ///
@@ -32,7 +32,7 @@ extension ClusterSettings {
         ("prompt", task?.definition.prompt),
         ("choices", task?.definition.choices.map { list($0.names) }),
         ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
-        ("max_teacher_requests", task?.agreement == nil ? task?.maxTeacherRequests : nil),
+        ("max_teacher_requests", isLabeling ? nil : task?.maxTeacherRequests),
         ("group_by", task?.grouping.rawValue),
         ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
         ("teacher_resolution", task?.teacherResolution.description),
@@ -40,9 +40,7 @@ extension ClusterSettings {
     pin("data", dataMembers(writingPaths: name))
     pin("method", methodMembers + competitiveMembers)
     pin("max_new_tokens", maxTokens.members)
-    for (section, training, minSteps) in [
-      ("pretrain", pretrain, minSteps.pretrain), ("finetune", finetune, minSteps.finetune),
-    ] {
+    func pinTraining(_ section: String, _ training: TrainingArguments, minSteps: Int?) {
       pin(section, training.members + [("min_steps", minSteps)])
       pin(
         section + ".lora",
@@ -51,6 +49,8 @@ extension ClusterSettings {
           ("target_modules", training.adapters.map { list($0.orderedTargets.map(\.rawValue)) }),
         ])
     }
+    pinTraining("pretrain", pretrain, minSteps: minSteps.pretrain)
+    pinTraining("finetune", finetune, minSteps: minSteps.finetune)
     pin(
       "finetune",
       [
@@ -58,8 +58,8 @@ extension ClusterSettings {
         ("early_stopping", finetune.stopsEarly), ("save_bf16", finetune.savesBF16),
       ])
     pin("finetune.augmentation", finetune.augmentation.members)
-    pin("models.student", [("encoder", classifier.map { list($0.encoders.map { name("\($0)") }) })])
-    pin("pretrain", [("max_images", encoderDistillation?.maxImages)])
+    let encoders = classifier?.encoders.map { name($0.description) }
+    pin("models.student", [("encoder", encoders.map(list))])
     // The commands themselves may change, so that a broken one can be fixed.
     pin("engine", [("serve", engine?.serve != nil), ("train", engine?.train != nil)])
     values["prompts"] = prompts.map(name) ?? "none"
@@ -74,7 +74,7 @@ extension ClusterSettings {
 /// The lists below are pinned, and also written into config files.
 typealias Members = [(key: String, value: (any CustomStringConvertible)?)]
 
-extension ClusterSettings {
+extension RunSettings {
   func dataMembers(writingPaths path: (String) -> String) -> Members {
     [
       ("instructions", task == nil ? path(data.instructions) : nil), ("images", path(data.images)),

@@ -1,15 +1,15 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Locations
+import ComdLocations
 import Yams
 
 /// Reads `models` into the settings, whose task has been read.
 ///
 /// - Returns: false, with the settings unchanged, if the teacher or the student is invalid.
 func readModels(
-  _ section: Section, _ places: PathResolver, isTask: Bool, into settings: inout ClusterSettings
+  _ section: Section, _ places: PathResolver, isTask: Bool, into settings: inout RunSettings
 ) -> Bool {
   var endpoints: [ModelRole: EndpointSettings] = [:]
   var classifier: ClassifierSettings?
@@ -31,7 +31,7 @@ func readModels(
     student = .student(path: TaskSettings.defaultStudent)
     student?.hubName = HubName(TaskSettings.defaultStudent) { _ in false }
   }
-  // `close` reports them in a task, which has neither.
+  // A task has neither a judge nor an augmentor, so `Section.close` reports those keys.
   let judge = isTask ? nil : model(.judge)
   let augmentor = isTask ? nil : model(.augmentor)
   if endpoints[.student] != nil {
@@ -41,51 +41,33 @@ func readModels(
   }
   guard let teacher, let student else { return false }
   settings.models = ModelsSettings(teacher: teacher, student: student)
-  (settings.judge, settings.augmentor) = (judge, augmentor)
-  (settings.endpoints, settings.classifier) = (endpoints, classifier)
+  settings.judge = judge
+  settings.augmentor = augmentor
+  settings.endpoints = endpoints
+  settings.classifier = classifier
   return true
 }
 
-/// A Hub ID, or the path of a file or folder; empty if it is missing.
-private func readModelPath(_ section: Section, _ key: String, _ places: PathResolver) -> (
-  path: String, hubName: HubName?
-) {
-  let hubName = section.written(key).flatMap {
-    HubName($0) { FileManager.default.fileExists(atPath: places.resolved($0)) }
-  }
-  return (hubName?.description ?? places.path(section, key, required: true) ?? "", hubName)
-}
-
-/// - Parameter section: `pretrain`.
-func readEncoderDistillation(_ section: Section, _ places: PathResolver, _ data: DataSettings?)
-  -> EncoderDistillationSettings?
-{
-  let key = "encoder_teacher"
-  guard section.entry(key) != nil else { return nil }
-  if data?.hasTextForPretraining == true {
-    let problem = "pretraining uses either an encoder_teacher, or captions or conversations"
-    section.note(.conflict(problem + "; remove one"), key)
-  }
-  let (path, hubName) = readModelPath(section, key, places)
-  var settings = EncoderDistillationSettings(teacher: .teacher(path: path))
-  settings.teacher.hubName = hubName
-  section.take("max_images", .integer(1...1_000_000_000), into: &settings.maxImages)
-  return settings
-}
-
+/// Reads a local model; nil if its path is missing or invalid.
 private func readModel(
   _ section: Section, _ places: PathResolver, _ role: ModelRole
 ) -> ModelSettings? {
-  let (path, hubName) = readModelPath(section, "path", places)
-  var model: ModelSettings = role == .student ? .student(path: path) : .teacher(path: path)
+  let hubName = section.written("path").flatMap { written in
+    HubName(written) { FileManager.default.fileExists(atPath: places.resolved($0)) }
+  }
+  let path = hubName?.description ?? places.path(section, "path", required: true)
+  // Without a path, the other keys are still read, so that their problems are reported too.
+  var model: ModelSettings =
+    role == .student ? .student(path: path ?? "") : .teacher(path: path ?? "")
   model.hubName = hubName
   if section.written("chat_template") != ChatTemplate.ownName,
-    let named = section.value("chat_template", .conversation)
+    let named = section.value("chat_template", .chatTemplate)
   {
-    (model.chatTemplate, model.usesOwnTemplate) = (named, false)
+    model.chatTemplate = named
+    model.usesOwnTemplate = false
   }
   model = readPrecision(section, of: model, role)
-  return path.isEmpty ? nil : model
+  return path == nil ? nil : model
 }
 
 private func readPrecision(_ section: Section, of model: ModelSettings, _ role: ModelRole)
@@ -95,7 +77,8 @@ private func readPrecision(_ section: Section, of model: ModelSettings, _ role: 
   if section.written("precision") != ModelSettings.defaultPrecisionName,
     let named = section.value("precision", .precision(isTrained: role == .student))
   {
-    (model.precision, model.usesDefaultPrecision) = (named, false)
+    model.precision = named
+    model.usesDefaultPrecision = false
   }
   return model
 }
@@ -118,10 +101,11 @@ private func readEndpoint(_ section: Section, _ places: PathResolver, _ task: Ta
   let resolution = section.value("resolution", .resolution) ?? task?.teacherResolution ?? .auto
   endpoint.imageSide = resolution.teacherSide(for: task?.definition)
   if section.entry("price") != nil {
-    endpoint.price = section.section("price") { price in
+    endpoint.price = section.section("price") { price -> TokenPrice? in
       let input = price.required("input", .number(0...1e9))
       let output = price.required("output", .number(0...1e9))
-      return input.flatMap { input in output.map { TokenPrice(input: input, output: $0) } }
+      guard let input, let output else { return nil }
+      return TokenPrice(input: input, output: output)
     }
   }
   return url == nil || name == nil ? nil : endpoint

@@ -1,10 +1,19 @@
 import Foundation
-import Locations
+import ComdLocations
 import Yams
 
-extension ClusterSettings {
+extension RunSettings {
   /// Whether the files and folders that the settings name must exist.
   public enum Inputs: Hashable, Sendable { case mustExist, unchecked }
+
+  /// Where a config file comes from, which decides what happens to the keys of removed features.
+  public enum Origin: Hashable, Sendable {
+    /// It configures a run, so a key that used to change the result is an error.
+    case user
+    /// An earlier run has saved it. Such keys are ignored with a warning, so that the answers of
+    /// that run can still be used.
+    case earlierRun
+  }
 
   /// The number of instructions per image that the teacher has to generate; nil if the
   /// instructions file exists.
@@ -14,24 +23,28 @@ extension ClusterSettings {
 
   /// Loads and validates a config file; relative paths are resolved against the file's folder.
   ///
+  /// - Parameter onWarning: is called for each key that is ignored.
   /// - Throws: all problems at once, each with its line, its key and the allowed values.
   public static func load(
-    file: String, inputs: Inputs = .unchecked
-  ) throws(SettingsError) -> ClusterSettings {
-    try parse(readConfig(file), file: file, inputs: inputs)
+    file: String, inputs: Inputs = .unchecked, origin: Origin = .user,
+    onWarning: (SettingsProblem) -> Void = { _ in }
+  ) throws(SettingsError) -> RunSettings {
+    try parse(readConfig(file), file: file, inputs: inputs, origin: origin, onWarning: onWarning)
   }
 
   /// Parses and validates the text of a config file. `file` appears in error messages, and relative
   /// paths are resolved against its folder.
   public static func parse(
-    _ text: String, file: String, inputs: Inputs = .unchecked
-  ) throws(SettingsError) -> ClusterSettings {
+    _ text: String, file: String, inputs: Inputs = .unchecked, origin: Origin = .user,
+    onWarning: (SettingsProblem) -> Void = { _ in }
+  ) throws(SettingsError) -> RunSettings {
     let log = ProblemLog(file: file)
     let folder = URL(fileURLWithPath: absolutePath(file)).deletingLastPathComponent().path
     guard let root = compose(text, log: log) else { throw SettingsError(problems: log.problems) }
     let places = PathResolver(folder: folder, inputs: inputs)
-    let settings = readCluster(root, places)
+    let settings = readRunSettings(root, places, origin: origin)
     root.close()
+    for warning in log.warnings { onWarning(warning) }
     guard let settings, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
     return settings
   }
@@ -107,7 +120,7 @@ extension ProblemLog {
 /// Resolves relative paths and, with `mustExist`, reports those that do not exist.
 struct PathResolver {
   let folder: String
-  let inputs: ClusterSettings.Inputs
+  let inputs: RunSettings.Inputs
 
   /// The absolute path that a key names; nil when the key is absent or its value invalid.
   func path(_ section: Section, _ key: String, required: Bool = false) -> String? {

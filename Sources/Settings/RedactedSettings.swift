@@ -1,33 +1,27 @@
-import ChatTemplates
-import Distillation
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Locations
-import Tasks
+import ComdLocations
+import ComdTasks
 
-extension ClusterSettings {
+extension RunSettings {
   /// These settings as a config file that is safe to share.
   ///
   /// It is generated from the parsed values, so it has no comments. Anything that may contain an
   /// API key is omitted and listed at the top: commands, strings in `extra_body`, and parts of
   /// URLs. The coordinator's addresses are omitted too. Paths are absolute.
   public var redacted: String {
-    var omitted: [String] = []
-    if engine?.serve != nil { omitted.append("engine.serve") }
-    if engine?.train != nil { omitted.append("engine.train") }
-    if filters.command != nil { omitted.append("filters.command") }
-    let models = ModelRole.allCases.compactMap { role in
-      text(of: role, &omitted).map { "  \(role.rawValue): \($0)" }
+    var lines: [String] = []
+    let omitted = omittedFromRedacted
+    if !omitted.isEmpty {
+      lines.append("# Omitted, because it may contain API keys: " + omitted.joined(separator: ", "))
     }
-    let evaluations = evaluate.map { set in
-      "  - "
-        + mapping([
-          ("name", set.name.rawValue), ("path", quoted(set.path)), ("limit", set.limit),
-          ("temperature", set.temperature),
-        ])
+    lines += ["run: \(run)", "models:"]
+    for role in ModelRole.allCases {
+      if let model = text(of: role) { lines.append("  \(role.rawValue): \(model)") }
     }
-    var lines = ["run: \(run)", "models:"] + models
     if let task { lines.append("task: " + text(of: task)) }
     lines.append("data: " + dataText)
     lines.append("method: " + mapping(methodMembers + (task == nil ? competitiveMembers : [])))
@@ -35,11 +29,35 @@ extension ClusterSettings {
     lines.append("max_new_tokens: " + mapping(maxTokens.members))
     lines += ["pretrain:", block(pretrain.members)]
     if let steps = minSteps.pretrain { lines.append("  min_steps: \(steps)") }
-    if let distillation = encoderDistillation {
-      let teacher = distillation.teacher.hubName?.description ?? distillation.teacher.path
-      lines += ["  encoder_teacher: \(quoted(teacher))", "  max_images: \(distillation.maxImages)"]
+    lines += fineTuningLines
+    if let prompts { lines.append("prompts: \(quoted(prompts))") }
+    if let budget { lines.append("budget: \(budget)") }
+    lines.append("verify: \(verify * 100) %")
+    lines.append("timing: " + mapping(timing.members))
+    if !evaluate.isEmpty { lines.append("evaluate:") }
+    lines += evaluate.map { "  - " + text(of: $0) }
+    return lines.joined(separator: "\n") + "\n"
+  }
+
+  /// The values that `redacted` omits because they may contain an API key, such as `engine.serve`.
+  public var omittedFromRedacted: [String] {
+    var omitted: [String] = []
+    if engine?.serve != nil { omitted.append("engine.serve") }
+    if engine?.train != nil { omitted.append("engine.train") }
+    if filters.command != nil { omitted.append("filters.command") }
+    for role in ModelRole.allCases {
+      guard let endpoint = endpoints[role] else { continue }
+      let key = "models.\(role.rawValue)"
+      if endpoint.redactedURL != endpoint.url { omitted.append("\(key).endpoint, in part") }
+      if withoutTexts(endpoint.options) != endpoint.options {
+        omitted.append("\(key).extra_body, its strings")
+      }
     }
-    lines += ["finetune:", block(finetune.members)]
+    return omitted
+  }
+
+  private var fineTuningLines: [String] {
+    var lines = ["finetune:", block(finetune.members)]
     if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
     if classifier != nil {
       lines.append("  augmentation: " + mapping(finetune.augmentation.members))
@@ -59,18 +77,18 @@ extension ClusterSettings {
             ("target_modules", "[\(targets)]"),
           ]))
     }
-    if let prompts { lines.append("prompts: \(quoted(prompts))") }
-    if let budget { lines.append("budget: \(budget)") }
-    lines.append("verify: \(verify * 100) %")
-    lines.append("timing: " + mapping(timing.members))
-    lines += evaluations.isEmpty ? [] : ["evaluate:"] + evaluations
-    let note =
-      omitted.isEmpty
-      ? [] : ["# Omitted, because it may contain API keys: " + omitted.joined(separator: ", ")]
-    return (note + lines).joined(separator: "\n") + "\n"
+    return lines
   }
 
-  private func text(of role: ModelRole, _ omitted: inout [String]) -> String? {
+  private func text(of evaluation: EvaluationSettings) -> String {
+    mapping([
+      ("name", evaluation.name.rawValue), ("path", quoted(evaluation.path)),
+      ("limit", evaluation.limit), ("temperature", evaluation.temperature),
+    ])
+  }
+
+  /// Nil if the teacher fills the role.
+  private func text(of role: ModelRole) -> String? {
     if role == .student, let classifier {
       let encoders = list(classifier.encoders.map(\.description))
       return mapping([("encoder", encoders), ("precision", models.student.precisionName)])
@@ -84,12 +102,7 @@ extension ClusterSettings {
         ])
       }
     }
-    let place = "models.\(role.rawValue)"
-    let isReference = KeySource(written: endpoint.url) != nil
-    let url = isReference ? endpoint.url : RedactedURL(endpoint.url).description
-    if url != endpoint.url { omitted.append("\(place).endpoint, in part") }
     let options = withoutTexts(endpoint.options)
-    if options != endpoint.options { omitted.append("\(place).extra_body, its strings") }
     let key: String? =
       switch endpoint.key {
       case .environment(let name): quoted("env:" + name)
@@ -97,7 +110,8 @@ extension ClusterSettings {
       case nil: nil
       }
     return mapping([
-      ("endpoint", quoted(url)), ("model", quoted(endpoint.model)), ("api_key", key),
+      ("endpoint", quoted(endpoint.redactedURL)), ("model", quoted(endpoint.model)),
+      ("api_key", key),
       ("extra_body", options == "{}" ? nil : options), ("max_concurrency", endpoint.requestsMax),
       ("resolution", endpoint.imageSide?.description ?? "original"),
       ("price", endpoint.price.map { "{ input: \($0.input), output: \($0.output) }" }),
@@ -105,11 +119,16 @@ extension ClusterSettings {
   }
 
   private func text(of task: TaskSettings) -> String {
-    mapping([
+    let agreement: Double? =
+      switch task.goal {
+      case .student: nil
+      case .labeling(let agreement): agreement
+      }
+    return mapping([
       ("prompt", quoted(task.definition.prompt)),
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
-      ("max_teacher_requests", task.maxTeacherRequests), ("agreement", task.agreement),
+      ("max_teacher_requests", task.maxTeacherRequests), ("agreement", agreement),
       ("target", task.target),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
@@ -125,6 +144,14 @@ extension ClusterSettings {
       ("image_roots", reading.imageRoots.isEmpty ? nil : list(reading.imageRoots)),
     ]
     return mapping(dataMembers(writingPaths: quoted) + unpinned)
+  }
+}
+
+extension EndpointSettings {
+  /// The URL without its secrets. A reference such as `env:NAME` has none.
+  fileprivate var redactedURL: String {
+    let isReference = KeySource(written: url) != nil
+    return isReference ? url : RedactedURL(url).description
   }
 }
 

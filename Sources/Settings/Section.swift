@@ -1,15 +1,21 @@
-import ChatTemplates
-import Locations
+import ComdChatTemplates
+import ComdLocations
 import Yams
 
 /// Collects problems while a file is read, so that all of them are reported at once.
 final class ProblemLog {
   let file: String
   private(set) var problems: [SettingsProblem] = []
+  /// These do not make the file invalid.
+  private(set) var warnings: [SettingsProblem] = []
 
   init(file: String) { self.file = file }
 
   func note(_ problem: SettingsProblem) { problems.append(problem) }
+
+  func warn(_ kind: SettingsProblem.Kind, line: Int, key: String) {
+    warnings.append(SettingsProblem(file: file, line: line, key: key, kind: kind))
+  }
 
   func note(_ kind: SettingsProblem.Kind, line: Int, key: String) {
     note(SettingsProblem(file: file, line: line, key: key, kind: kind))
@@ -32,8 +38,10 @@ final class Section {
   private let path: String
   private let line: Int
   let log: ProblemLog
-  private var asked: [String] = []
-  private let entries: [(key: String, line: Int, node: Node)]
+  /// The keys that have been looked up, in that order.
+  private var knownKeys: [String] = []
+  /// The keys that have not been reported as removed or ignored.
+  private var entries: [(key: String, line: Int, node: Node)]
   /// Replaces a mapping that is absent or invalid, so its own missing keys are not reported.
   private let isStandIn: Bool
 
@@ -42,7 +50,8 @@ final class Section {
     self.line = line
     self.log = log
     self.isStandIn = isStandIn
-    entries = mapping.map { key, value in (key.scalar?.string ?? "?", key.mark?.line ?? line, value)
+    entries = mapping.map { key, value in
+      (key: key.scalar?.string ?? "?", line: key.mark?.line ?? line, node: value)
     }
   }
 
@@ -50,7 +59,7 @@ final class Section {
 
   /// The value of a key, if present. Marks the key as known.
   func entry(_ key: String) -> Entry? {
-    if !asked.contains(key) { asked.append(key) }
+    if !knownKeys.contains(key) { knownKeys.append(key) }
     return entries.first { $0.key == key }.map {
       Entry(node: $0.node, line: $0.line, path: path(to: key))
     }
@@ -126,11 +135,28 @@ final class Section {
     log.note(kind, line: entries.first { $0.key == key }?.line ?? line, key: path(to: key))
   }
 
+  /// Warns of a key of an earlier version, if it is present. It is not offered as an allowed key.
+  func ignore(_ key: String, because reason: String) {
+    guard let line = removeEntry(key) else { return }
+    log.warn(.ignoredKey(reason: reason), line: line, key: path(to: key))
+  }
+
+  /// Like `ignore`, but the key makes the file invalid.
+  func refuseRemoved(_ key: String, advice: String) {
+    guard let line = removeEntry(key) else { return }
+    log.note(.removedKey(advice: advice), line: line, key: path(to: key))
+  }
+
+  /// - Returns: the key's line; nil if it is absent.
+  private func removeEntry(_ key: String) -> Int? {
+    entries.firstIndex { $0.key == key }.map { entries.remove(at: $0).line }
+  }
+
   /// Reports unknown keys.
   func close() {
-    for (key, line, _) in entries where !asked.contains(key) {
+    for (key, line, _) in entries where !knownKeys.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
-        nearest: nearest(to: key, among: asked), allowed: asked)
+        nearest: nearest(to: key, among: knownKeys), allowed: knownKeys)
       // Without a space after the colon, the value, perhaps a secret, is part of the key.
       let name = String(key.prefix { $0 != ":" })
       log.note(kind, line: line, key: path(to: name == key ? key : name + ":…"))

@@ -1,6 +1,6 @@
-public import Distillation
+public import ComdDistillation
 
-/// One error in a config file.
+/// One error in a config file, or a warning about it.
 public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public enum Kind: Hashable, Sendable {
     /// Not YAML; the parser's message.
@@ -8,6 +8,10 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     /// The key is not known here; `nearest` is the most similar known key.
     case unknownKey(nearest: String?, allowed: [String])
     case duplicateKey
+    /// An earlier version had this key, and it cannot be ignored; `advice` says what to do instead.
+    case removedKey(advice: String)
+    /// A warning: an earlier version had this key, and it has no effect any more.
+    case ignoredKey(reason: String)
     /// A required key is missing; `allowed` describes its value.
     case missing(allowed: String)
     /// The value is invalid for this key.
@@ -42,6 +46,8 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case .syntax(let problem): "invalid YAML: \(problem)"
     case .unknownKey(let nearest, let allowed): "unknown key" + hint(nearest, allowed)
     case .duplicateKey: "duplicate key; keep one"
+    case .removedKey(let advice): "no longer supported: \(advice)"
+    case .ignoredKey(let reason): "ignored, because \(reason)"
     case .missing(let allowed): "missing; expected \(allowed)"
     case .badValue(let given, let allowed): "invalid value '\(given)'; expected \(allowed)"
     case .unknownWord(let given, let nearest, let allowed):
@@ -55,8 +61,8 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   }
 
   private func hint(_ nearest: String?, _ allowed: [String]) -> String {
-    (nearest.map { "; did you mean '\($0)'?" } ?? ";")
-      + " allowed here: \(allowed.joined(separator: ", "))"
+    let suggestion = nearest.map { " did you mean '\($0)'?" } ?? ""
+    return ";\(suggestion) allowed here: \(allowed.joined(separator: ", "))"
   }
 }
 

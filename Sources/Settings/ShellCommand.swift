@@ -35,7 +35,8 @@ public struct ShellCommand: Sendable {
         line += "\"" + filled(quoted) { "${\($0)}" } + "\""
       }
     }
-    (self.text, self.variables) = (text, variables)
+    self.text = text
+    self.variables = variables
     self.line = line + filled(rest) { "\"$\($0)\"" }
   }
 

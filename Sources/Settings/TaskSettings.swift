@@ -1,9 +1,9 @@
-import Distillation
-public import Domain
-public import Formats
+import ComdDistillation
+public import ComdDomain
+public import ComdFormats
 import Foundation
-import Schemas
-public import Tasks
+import ComdSchemas
+public import ComdTasks
 
 /// `task:` in `cluster.yaml`: one prompt for every image of `data.images`.
 public struct TaskSettings: Hashable, Sendable {
@@ -13,7 +13,7 @@ public struct TaskSettings: Hashable, Sendable {
     case auto
     /// The student is not changed, and keeps its tiles.
     case original
-    /// A vision-language model is shrunk to fewer pixels than one tile has, and limited to more.
+    /// The longer side of the input. A vision-language model needs at least one tile.
     /// Images may also lose their blank margins, be padded instead of stretched, or both:
     /// `512:trimmed:padded`.
     case pixels(Int, trims: Bool = false, pads: Bool = false)
@@ -23,10 +23,11 @@ public struct TaskSettings: Hashable, Sendable {
         self = named
         return
       }
-      guard let parts = text.wholeMatch(of: /(\d+)(:trimmed)?(:padded)?/), let side = Int(parts.1),
+      let pattern = /(?<side>\d+)(?<trimmed>:trimmed)?(?<padded>:padded)?/
+      guard let parts = text.wholeMatch(of: pattern), let side = Int(parts.side),
         (1...16_384).contains(side)
       else { return nil }
-      self = .pixels(side, trims: parts.2 != nil, pads: parts.3 != nil)
+      self = .pixels(side, trims: parts.trimmed != nil, pads: parts.padded != nil)
     }
 
     public var side: Int? { if case .pixels(let side, _, _) = self { side } else { nil } }
@@ -37,7 +38,9 @@ public struct TaskSettings: Hashable, Sendable {
     /// As the limit on a teacher's images; nil for none. `auto` is 512 pixels for answers that are
     /// classes, and otherwise 1,024, which reading needs.
     public func teacherSide(for task: ImageTask?) -> Int? {
-      self == .auto ? (task?.heads == nil ? 1_024 : 512) : side
+      guard self == .auto else { return side }
+      let answersAreClasses = task?.heads != nil
+      return answersAreClasses ? 512 : 1_024
     }
 
     public var description: String {
@@ -47,6 +50,16 @@ public struct TaskSettings: Hashable, Sendable {
       case .pixels(let side, _, _): "\(side)" + (trims ? ":trimmed" : "") + (pads ? ":padded" : "")
       }
     }
+  }
+
+  /// What the run is for.
+  public enum Goal: Hashable, Sendable {
+    /// A student that can replace the teacher: `comd run`.
+    case student
+    /// Labels for the whole folder, of which at least this fraction agrees with the teacher:
+    /// `comd label`. The run asks for as many answers as save requests later. Both the agreement
+    /// and `maxTeacherRequests` may change when it is resumed.
+    case labeling(agreement: Double)
   }
 
   public static let defaultStudent = "HuggingFaceTB/SmolVLM-256M-Instruct"
@@ -61,9 +74,8 @@ public struct TaskSettings: Hashable, Sendable {
   public var labels: [String] = []
   /// 0 uses only the answers of an earlier run.
   public var maxTeacherRequests = defaultMaxTeacherRequests
-  /// For `comd label`: the agreement at which the whole folder is to be labeled. The run then asks
-  /// for as many answers as save requests later. Both this and the limit may change.
-  public var agreement: Double?
+  /// In `cluster.yaml`, the key `agreement` selects labeling.
+  public var goal = Goal.student
   /// The agreement at which the verdict is `good-enough`. It affects nothing but the verdict, so it
   /// may change after the run.
   public var target = Verdict.defaultTarget
@@ -78,9 +90,8 @@ public struct TaskSettings: Hashable, Sendable {
   public var pixelMapping = PixelMapping.standard
   /// Set when the models are resolved, if that limit has changed the teacher.
   public var limitedSide: Int?
-  /// Set when the models are resolved: the student's resolution before it was shrunk, and the
-  /// precision in which it answers, which may be too low to train in.
-  public var fullResolution: Int?
+  /// Set when the models are resolved: the precision in which the student answers, which may be too
+  /// low to train in.
   public var studentPrecision: Precision?
   /// Set when the models are resolved, if the student pads images: its `paddedTiles`.
   public var paddedTiles: Int?
@@ -88,7 +99,8 @@ public struct TaskSettings: Hashable, Sendable {
   public var trims = false
 
   public init(_ definition: ImageTask, schemaFile: String? = nil) {
-    (self.definition, self.schemaFile) = (definition, schemaFile)
+    self.definition = definition
+    self.schemaFile = schemaFile
   }
 }
 
@@ -98,15 +110,17 @@ public struct MinSteps: Hashable, Sendable {
   public var finetune: Int?
 }
 
-extension ClusterSettings {
+extension RunSettings {
   /// The settings of a task, with its defaults for everything else.
   public init(task: TaskSettings, models: ModelsSettings, data: DataSettings) {
     self.init(models: models, data: data, method: Method(iterations: 1, temperature: 0))
-    (self.task, scores, answers, minSteps) = (task, .agreement, .references, Self.taskMinSteps)
+    self.task = task
+    scores = .agreement
+    answers = .references
+    minSteps = Self.taskMinSteps
     maxTokens.answer = task.definition.maxTokens
-    (finetune, usesDefaultLoRA) = (Self.taskFinetuneDefault(seed: method.seed), true)
-    // The encoder's teacher is set when the student is shrunk.
-    if !data.hasTextForPretraining { pretrain = Self.encoderDistillationDefault(seed: method.seed) }
+    finetune = Self.taskFinetuneDefault(seed: method.seed)
+    usesDefaultLoRA = true
   }
 
   /// Measured with SmolVLM-256M: docs/log/method.md.
@@ -116,19 +130,25 @@ extension ClusterSettings {
     var arguments = TrainingArguments(
       batch: 8, learningRate: usesLoRA ? 1e-3 : 5e-5, warmupRatio: 0.05,
       trained: .projectorAndLanguage, virtualRanks: 4, seed: seed)
-    (arguments.stopsEarly, arguments.savesBF16) = (true, true)
-    if usesLoRA { (arguments.adapters, arguments.projectorLearningRate) = (LoRAConfig(), 1e-4) }
+    arguments.stopsEarly = true
+    arguments.savesBF16 = true
+    if usesLoRA {
+      arguments.adapters = LoRAConfig()
+      arguments.projectorLearningRate = 1e-4
+    }
     return arguments
   }
 
   /// Trains the weights themselves, instead of adapters.
   public mutating func removeLoRA() {
-    (finetune.adapters, finetune.projectorLearningRate, usesDefaultLoRA) = (nil, nil, false)
+    finetune.adapters = nil
+    finetune.projectorLearningRate = nil
+    usesDefaultLoRA = false
   }
 
   static let taskMinSteps = MinSteps(pretrain: 150, finetune: 150)
 
-  /// The requests that are kept back from a limit: an endpoint is also sent probes, and is
+  /// The requests that are kept back from a limit: an endpoint is also sent checks, and is
   /// asked again after an invalid answer.
   public var spareTeacherRequests: Int {
     guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, limit > 0,
@@ -141,30 +161,25 @@ extension ClusterSettings {
 /// Reads `task:`; nil if it has a problem.
 func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   let prompt = section.required("prompt", .text)
-  var answer = ImageTask.AnswerType.text
-  func note(_ problem: String, _ key: String) { section.note(.conflict(problem), key) }
-  if section.entry("choices") != nil {
-    do { answer = .choice(try Choices(section.texts("choices"))) } catch {
-      note("\(error)", "choices")
-    }
+  let (answer, schemaFile) = readAnswerType(section, places)
+  var task = TaskSettings(ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
+  let hasSingleLabelPath = section.written("labels") != nil
+  if !hasSingleLabelPath {
+    task.labels = places.paths(section, "labels")
+  } else if let path = places.path(section, "labels") {
+    task.labels = [path]
   }
-  let schemaFile = places.path(section, "schema")
-  if let schemaFile {
-    if answer != .text { note("a task has either choices or a schema; remove one", "schema") }
-    do { answer = try ImageTask.AnswerType(schemaFile: schemaFile) } catch {
-      note("\(schemaFile): \(error)", "schema")
-    }
+  // A run may send no requests at all, but a few are too few to train on.
+  if section.written("max_teacher_requests") == "0" {
+    task.maxTeacherRequests = 0
+  } else {
+    section.take(
+      "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange),
+      into: &task.maxTeacherRequests)
   }
-  var task = TaskSettings(
-    ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
-  task.labels =
-    section.written("labels") == nil
-    ? places.paths(section, "labels") : [places.path(section, "labels")].compactMap(\.self)
-  let isNone = section.written("max_teacher_requests") == "0"
-  section.take(
-    "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
-    into: &task.maxTeacherRequests)
-  task.agreement = section.value("agreement", .number(TaskSettings.agreementRange))
+  if let agreement = section.value("agreement", .number(TaskSettings.agreementRange)) {
+    task.goal = .labeling(agreement: agreement)
+  }
   section.take("target", .number(Verdict.targetRange), into: &task.target)
   section.take(
     "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
@@ -174,6 +189,30 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   section.take("teacher_resolution", .resolution, into: &task.teacherResolution)
   task.imageOptions = readImageOptions(section)
   return prompt == nil ? nil : task
+}
+
+/// Reads `choices` or `schema`. With neither, the answer is free text.
+private func readAnswerType(_ section: Section, _ places: PathResolver) -> (
+  answer: ImageTask.AnswerType, schemaFile: String?
+) {
+  var answer = ImageTask.AnswerType.text
+  if section.entry("choices") != nil {
+    do {
+      answer = .choice(try Choices(section.texts("choices")))
+    } catch {
+      section.note(.conflict("\(error)"), "choices")
+    }
+  }
+  guard let schemaFile = places.path(section, "schema") else { return (answer, nil) }
+  if answer != .text {
+    section.note(.conflict("a task has either choices or a schema; remove one"), "schema")
+  }
+  do {
+    answer = try ImageTask.AnswerType(schemaFile: schemaFile)
+  } catch {
+    section.note(.conflict("\(schemaFile): \(error)"), "schema")
+  }
+  return (answer, schemaFile)
 }
 
 private func readImageOptions(_ section: Section) -> ImageOptions {

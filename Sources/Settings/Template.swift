@@ -1,14 +1,14 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Foundation
 
-extension ClusterSettings {
+extension RunSettings {
   /// A commented settings file with every key, at its default where it has one.
   ///
   /// - Parameter run: the name of the run.
   public static func template(run: String = "comd") -> String {
-    var settings = ClusterSettings(
+    var settings = RunSettings(
       run: run,
       models: ModelsSettings(
         teacher: .teacher(path: "models/teacher"),
@@ -29,12 +29,10 @@ extension ClusterSettings {
 
     # The coordinator's addresses. Port 0 picks a free port; `dashboard: none` disables it.
     # control carries jobs and heartbeats, bulk carries files.
-    # journal: maximum size of the event log that `comd replay` reads, or none.
     coordinator:
       control: \(coordinator.control.zeroMQ)
       bulk: \(coordinator.bulk.zeroMQ)
       dashboard: \(coordinator.dashboard?.authority ?? "none")
-      journal: \(coordinator.journalBytesMax?.writtenBytes ?? "none")
 
     # path: a Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
     # chat_template: own (the model's own template), or a built-in one:
@@ -142,8 +140,6 @@ extension ClusterSettings {
     #   copy on every worker.
     # gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
     # gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
-    # encoder_teacher: a model whose image tokens a shrunk student learns to reproduce, instead of
-    #   captions: docs/models.md.
     pretrain:
     \(block(pretrain.members))
 

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Foundation
 
 /// Parses one kind of scalar; `allowed` describes the valid values in error messages.
@@ -113,14 +113,6 @@ extension ValueParser<Endpoint?> {
     allowed: "HOST:PORT, with a port from 0 (any free port) to 65535, or none"
   ) { text in
     text == "none" ? .some(nil) : Endpoint(authority: text[...]).map(Optional.some)
-  }
-}
-
-extension ValueParser<Int64?> {
-  static let bytesOrNone = ValueParser(allowed: "a size of 1MiB or more, like 4GiB, or none") {
-    text in
-    if text == "none" { return .some(nil) }
-    return Int64(writtenBytes: text).flatMap { $0 >= 1 << 20 ? .some($0) : nil }
   }
 }
 

@@ -1,4 +1,4 @@
-package import Domain
+package import ComdDomain
 
 extension Scene {
   /// Every answerable query of a kind with its answer, in a fixed order. Only references vary: each

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A question of an evaluation set.
 public struct WorldQuestion: Hashable, Sendable {
@@ -6,7 +6,8 @@ public struct WorldQuestion: Hashable, Sendable {
   public var exercise: Exercise
 
   public init(scene: Scene, exercise: Exercise) {
-    (self.scene, self.exercise) = (scene, exercise)
+    self.scene = scene
+    self.exercise = exercise
   }
 }
 

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// How a question names an object: by colour, by form, or by both. At least one is set.
 public struct Reference: Hashable, Sendable {
@@ -79,7 +79,8 @@ public struct Query: Hashable, Sendable {
 
   /// - Precondition: the arguments fit the blanks of the kind's wordings, in their order.
   public init(_ kind: QuestionKind, _ arguments: [Argument] = []) {
-    (self.kind, self.arguments) = (kind, arguments)
+    self.kind = kind
+    self.arguments = arguments
   }
 }
 

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// A question with its true answer.
 public struct Exercise: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// One object in an image.
 public struct SceneObject: Hashable, Sendable {

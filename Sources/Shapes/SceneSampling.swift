@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 extension Scene {
   /// Samples a scene from `split`.

@@ -88,7 +88,7 @@ extension Scene {
 }
 
 extension Answer {
-  /// Nil if there are several objects.
+  /// Returns nil if there are several objects.
   fileprivate init?(naming objects: [SceneObject]) {
     if objects.count > 1 { return nil }
     self = objects.first.map(Answer.object) ?? .nothing
@@ -106,7 +106,7 @@ extension Argument {
 }
 
 extension Array {
-  /// Nil unless there is exactly one element.
+  /// The only element, or nil unless there is exactly one.
   fileprivate var only: Element? { count == 1 ? first : nil }
 }
 

@@ -125,13 +125,13 @@ public enum Direction: Int, CaseIterable, Hashable, Sendable {
     }
   }
 
-  /// As an answer: `left`, `above`.
+  /// The direction as an answer, such as `left` or `above`.
   public var word: String { "\(self)" }
 
-  /// Before a reference: `left of the circle`.
+  /// The direction before a reference, as in `left of the circle`.
   package var relation: String { axis == .horizontal ? word + " of" : word }
 
-  /// For a move: `one step up`.
+  /// The direction of a move, as in `one step up`.
   package var motion: String {
     switch self {
     case .left: "left"
@@ -154,7 +154,7 @@ public enum Direction: Int, CaseIterable, Hashable, Sendable {
 public enum Axis: Int, CaseIterable, Hashable, Sendable {
   case horizontal, vertical
 
-  /// As a choice before a reference: `left or right of the circle`.
+  /// Both directions as a choice before a reference, as in `left or right of the circle`.
   package var choice: String {
     switch self {
     case .horizontal: "left or right of"

@@ -1,5 +1,5 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
 
 /// Names of the files that `writeWorldData` writes.

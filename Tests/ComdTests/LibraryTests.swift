@@ -1,10 +1,32 @@
 import Comd
 import Foundation
-import Locks
-import Shapes
-import Tasks
+import ComdLocks
+import ComdShapes
+import ComdTasks
 import TestSupport
 import Testing
+
+/// The settings of the whole process that a library could change.
+private struct HostState: Equatable {
+  var fileMask: mode_t
+  var signalHandlers: [UInt]
+  var openFilesLimit: rlim_t
+  var environment = ProcessInfo.processInfo.environment
+  var workingDirectory = FileManager.default.currentDirectoryPath
+
+  init() {
+    fileMask = umask(0)
+    umask(fileMask)
+    signalHandlers = (SIGHUP...SIGSYS).map { number in
+      var action = sigaction()
+      sigaction(number, nil, &action)
+      return unsafeBitCast(action.__sigaction_handler, to: UInt.self)
+    }
+    var limit = rlimit()
+    getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+    openFilesLimit = limit.rlim_cur
+  }
+}
 
 @Suite("The library", .timeLimit(.minutes(10)))
 struct LibraryTests {
@@ -17,13 +39,24 @@ struct LibraryTests {
     options = RunOptions(
       teacher: Teacher(folder.path("teacher")), images: folder.path("new-photos"),
       prompt: "what covers the ground ?", choices: ["sand", "water", "grass", "stars"])
-    (options.student, options.learningRate) = (folder.path("student"), 1e-3)
+    options.student = folder.path("student")
+    options.learningRate = 1e-3
   }
 
-  @Test("trains a student in this process, resumes after a cancellation, and predicts with it")
-  func runAndPredict() async throws {
+  @Test("trains, resumes after a cancellation and predicts, and leaves its host process unchanged")
+  func hostProcess() async {
+    // Other tests change the state of the process that they share.
+    await #expect(processExitsWith: .success) {
+      umask(0o022)
+      let before = HostState()
+      try await LibraryTests().runAndPredict()
+      #expect(HostState() == before)
+    }
+  }
+
+  private func runAndPredict() async throws {
     let (training, began) = AsyncStream<Void>.makeStream()
-    let first = try Run(options, folder: folder.path("run")) { event in
+    let first = try await Run(options, folder: folder.path("run")) { event in
       if case .info(let message) = event, message.contains("fine-tuning") { began.finish() }
     }
     let interrupted = Task { try await first.start(threads: 1) }
@@ -41,8 +74,10 @@ struct LibraryTests {
     let result = try await Run(options, folder: folder.path("run"), onEvent: note).start(workers: 2)
     #expect(result.verdict?.beatsMajority == true && !phases.withLock(\.isEmpty))
     #expect(FileManager.default.fileExists(atPath: folder.path("run/report.html")))
+    let attributes = try FileManager.default.attributesOfItem(atPath: folder.path("run"))
+    #expect(attributes[.posixPermissions] as? Int == 0o700)
 
-    let student = try Student.load(result.student, options: .init(threads: 1), onEvent: note)
+    let student = try await Student.load(result.student, options: .init(threads: 1), onEvent: note)
     let paths = (0..<100).map { folder.path(String(format: "photos/%03d.png", $0)) }
     let all = try await student.predict(imagesAt: paths + [folder.path("labels.csv")])
     #expect(phases.withLock { $0.contains("predicting") })
@@ -63,10 +98,10 @@ struct LibraryTests {
   }
 
   @Test("refuses unusable options as invalid input, before it creates the run's folder")
-  func invalidOptions() throws {
+  func invalidOptions() async throws {
     let changes: [(String, (inout RunOptions) -> Void)] = [
       ("learning_rate", { $0.learningRate = 7 }), ("nowhere", { $0.images = "/nowhere" }),
-      ("iterations", { $0.iterations = -1 }), ("need a --prompt", { $0.prompt = nil }),
+      ("iterations", { $0.iterations = -1 }), ("need a `prompt`", { $0.prompt = nil }),
       ("need a URL", { $0.teacher.servedModel = "m" }),
       ("only one of", { $0.instructionsPerImage = 2 }),
       ("secret", { $0.teacher = Teacher("http://me:madeUp01234@127.0.0.1:1/v1") }),
@@ -74,20 +109,48 @@ struct LibraryTests {
     for (message, change) in changes {
       var options = options
       change(&options)
-      let error = #expect(throws: ComdError.self) { try Run(options, folder: folder.path("run")) }
+      let error = await #expect(throws: ComdError.self) {
+        try await Run(options, folder: folder.path("run"))
+      }
       guard case .invalidInput(let reason) = error else {
         Issue.record("\(message): \(String(describing: error))")
         continue
       }
-      #expect(reason.contains(message) && !reason.contains("madeUp"))
+      #expect(reason.contains(message) && !reason.contains("madeUp") && !reason.contains(" --"))
     }
     #expect(!FileManager.default.fileExists(atPath: folder.path("run")))
   }
 
+  @Test("refuses to label without a prompt, or with a target that is not a fraction")
+  func invalidLabeling() async {
+    let output = folder.path("a.jsonl")
+    let message = "`agreement` and `recall` take fractions from 0.01 to 0.9999"
+    await #expect(throws: ComdError.invalidInput(message)) {
+      try await label(options, to: output, agreement: 95)
+    }
+    await #expect(throws: ComdError.invalidInput("labeling needs a `prompt`")) {
+      try await label(RunOptions(teacher: options.teacher, images: options.images), to: output)
+    }
+  }
+
+  @Test("refuses to create a run among other files in a folder that other users can read")
+  func sharedFolder() async throws {
+    try folder.write("shared/notes.txt", "mine")
+    chmod(folder.path("shared"), 0o755)
+    let error = await #expect(throws: ComdError.self) {
+      try await Run(options, folder: folder.path("shared"))
+    }
+    #expect(error?.description.hasPrefix("other users can access") == true)
+    let names = try FileManager.default.contentsOfDirectory(atPath: folder.path("shared"))
+    #expect(names == ["notes.txt"])
+  }
+
   @Test("loads only a student as a student")
-  func noStudent() {
+  func noStudent() async {
     for name in ["teacher", "nowhere/at/all"] {
-      let error = #expect(throws: ComdError.self) { try Student.load(folder.path(name)) }
+      let error = await #expect(throws: ComdError.self) {
+        try await Student.load(folder.path(name))
+      }
       guard case .invalidInput = error else {
         Issue.record("\(name): \(String(describing: error))")
         continue

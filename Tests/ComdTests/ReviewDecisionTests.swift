@@ -1,13 +1,13 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Locks
-import Tasks
+import ComdLocks
+import ComdTasks
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import RecipeFiles
+@testable import ComdRecipes
 
 @Suite("The decisions and the draws of a review")
 struct ReviewDecisionTests {

@@ -1,6 +1,8 @@
-import Distillation
-import Settings
-import Tasks
+import ComdDistillation
+import ComdSettings
+import ComdTasks
+import Foundation
+import ComdLocks
 import TestSupport
 import Testing
 
@@ -12,7 +14,7 @@ struct RunOptionsTests {
 
   /// Compares with a config file that has only these sections, and with the one that a run saves.
   private func expect(
-    _ yaml: String, teacher: String? = nil, student: String? = nil,
+    _ yaml: String, teacher: String? = nil,
     _ change: (inout RunOptions) -> Void, at place: SourceLocation = #_sourceLocation
   ) throws {
     var options = RunOptions(teacher: Teacher(model), images: "/photos")
@@ -23,11 +25,11 @@ struct RunOptionsTests {
       run: a
       models:
         teacher: { \(teacher ?? "path: " + model) }
-        student: { path: \(student ?? model) }
+        student: { path: \(model) }
       \(yaml)
       """
     for text in [text, settings.redacted] {
-      #expect(try ClusterSettings.parse(text, file: "/a.yaml") == settings, sourceLocation: place)
+      #expect(try RunSettings.parse(text, file: "/a.yaml") == settings, sourceLocation: place)
     }
   }
 
@@ -59,10 +61,10 @@ struct RunOptionsTests {
       """
       data: { images: /photos, captions: /c.json }
       task: { prompt: "a: \\"b\\"\\n# ü", choices: ["no", "1"], labels: [/l.csv], group_by: folder,
-        calibration: false, max_teacher_requests: 50, resolution: 8, target: 0.97 }
+        calibration: false, max_teacher_requests: 50, resolution: 16, target: 0.97 }
       method: { iterations: 3, selection: margin }
       max_new_tokens: { answer: 9 }
-      finetune: { trainable: all, num_train_epochs: 2, learning_rate: 1e-3 }
+      finetune: { learning_rate: 2e-3 }
       """,
       teacher:
         "endpoint: \"http://h/v1\", model: m, api_key: \"env:PATH\", price: { input: 1, output: 2 }"
@@ -70,11 +72,19 @@ struct RunOptionsTests {
       $0.teacher = Teacher(
         "http://h/v1", servedModel: "m", apiKey: .environment("PATH"),
         price: TokenPrice(input: 1, output: 2))
-      ($0.prompt, $0.choices, $0.labels) = ("a: \"b\"\n# ü", ["no", "1"], ["/l.csv"])
-      ($0.grouping, $0.calibrates, $0.maxTeacherRequests) = (.folder, false, 50)
+      $0.prompt = "a: \"b\"\n# ü"
+      $0.choices = ["no", "1"]
+      $0.labels = ["/l.csv"]
+      $0.grouping = .folder
+      $0.calibrates = false
+      $0.maxTeacherRequests = 50
       $0.target = 0.97
-      ($0.iterations, $0.selection, $0.maxNewTokens) = (3, .margin, 9)
-      ($0.captions, $0.resolution, $0.learningRate) = ("/c.json", .pixels(8), 1e-3)
+      $0.iterations = 3
+      $0.selection = .margin
+      $0.maxNewTokens = 9
+      $0.captions = "/c.json"
+      $0.resolution = .pixels(16)
+      $0.learningRate = 2e-3
     }
   }
 
@@ -90,9 +100,44 @@ struct RunOptionsTests {
       finetune: { batch_size: 8, min_steps: 15 }
       """
     ) { ($0.instructions, $0.maxTeacherRequests) = ("/q.json", 500) }
-    try expect(
-      "\(data)\npretrain: { encoder_teacher: \(model) }\nfinetune: { batch_size: 8 }",
-      student: "/runs/a/shrunk-smolvlm-8"
-    ) { $0.resolution = .pixels(8) }
+  }
+
+  @Test("refuse a resolution that would shrink the student, and say what to do instead")
+  func lessThanTile() throws {
+    func refusal(prompt: String?) -> String {
+      var options = RunOptions(teacher: Teacher(model), images: "/photos", prompt: prompt)
+      options.student = model
+      options.resolution = .pixels(8)
+      let error = #expect(throws: ComdError.self) {
+        try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+      }
+      return error?.description ?? ""
+    }
+    #expect(refusal(prompt: "Why?").contains("Use 16 or more"))
+    #expect(refusal(prompt: nil).contains("comd model convert --image-side"))
+  }
+
+  @Test("drop what shrank the student of an earlier run, with a warning", arguments: [8, 16])
+  func earlierRun(side: Int) throws {
+    let folder = try TemporaryFolder()
+    try folder.write(
+      "cluster.yaml",
+      """
+      models: { teacher: { path: \(model) }, student: { path: \(model) } }
+      data: { images: photos }
+      task: { prompt: "Why?", resolution: \(side) }
+      pretrain: { trainable: vision-and-projector, encoder_teacher: \(model) }
+      """)
+    let warnings = Mutex<[String]>([])
+    let reporter = Reporter { event in
+      if case .warning(let text) = event { warnings.withLock { $0.append(text) } }
+    }
+    let settings = try RunOptions(teacher: Teacher(""), images: "")
+      .settings(in: "/runs/a", saved: nil, after: folder.path, reporter)
+    let said = warnings.withLock { $0.joined() }
+    let wasShrunk = side < 16
+    #expect(settings.task?.resolution == (wasShrunk ? .auto : .pixels(side)))
+    #expect(said.contains("shrank its student") == wasShrunk)
+    #expect(said.contains("pretrain.encoder_teacher: ignored"))
   }
 }

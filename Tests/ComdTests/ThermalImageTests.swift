@@ -1,8 +1,8 @@
-import Formats
+import ComdFormats
 import Foundation
-import Locks
-import Settings
-import Tasks
+import ComdLocks
+import ComdSettings
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -88,14 +88,14 @@ final class ThermalImageTests: Sendable {
     "shows teacher, student and fallback their contrast, by one rule that stays with the student")
   func run() async throws {
     try writePhotos(60)
-    let run = try Run(options, folder: folder.path("run"))
+    let run = try await Run(options, folder: folder.path("run"))
     let mapping = try #require(run.settings.task?.pixelMapping)
     #expect(mapping.range.low < Self.cold && mapping.range.count < 400)
     let result = try await run.start(threads: 1)
     let card = try String(contentsOfFile: result.student + "/README.md", encoding: .utf8)
     #expect(card.contains("colors - \(mapping.range.low)"))
 
-    let student = try Student.load(result.student, options: .init(threads: 1), onEvent: note)
+    let student = try await Student.load(result.student, options: .init(threads: 1), onEvent: note)
     let cold = try write("cold.tif", lowest: Self.cold, seed: 100)
     let warm = try write("warm.tif", lowest: Self.warm, seed: 100)
     #expect(try await student.predict(imageAt: cold).answer == "cold")
@@ -106,7 +106,8 @@ final class ThermalImageTests: Sendable {
 
     // The fallback's audit sends the teacher one of every ten images.
     let fallback = Fallback(teacher, agreement: 0.5, answersFile: folder.path("fallback.jsonl"))
-    let helped = try Student.load(result.student, options: .init(threads: 1), fallback: fallback)
+    let helped = try await Student.load(
+      result.student, options: .init(threads: 1), fallback: fallback)
     let earlier = server.questions.count
     _ = try await helped.predict(imagesAt: (0..<10).map { folder.path("photos/\($0).tif") })
     let audited = try server.questions.dropFirst(earlier).compactMap(Self.image)
@@ -114,42 +115,45 @@ final class ThermalImageTests: Sendable {
     for image in audited { #expect(Set(image.pixels).count > 4) }
 
     for number in 0..<20 { try write("photos/hot-\(number).tif", lowest: 30_000, seed: number) }
-    let resumed = try Run(options, folder: folder.path("run"))
-    let next = try Run(options, folder: folder.path("next"), resultsFrom: folder.path("run"))
+    let resumed = try await Run(options, folder: folder.path("run"))
+    let next = try await Run(options, folder: folder.path("next"), resultsFrom: folder.path("run"))
     #expect(resumed.settings.task?.pixelMapping == mapping)
     #expect(next.settings.task?.pixelMapping == mapping)
   }
 
-  @Test("stops a rerun of label if the added images are blank, although they are a minority")
+  @Test("is labeled, and a rerun stops if the added images are blank, although they are a minority")
   func blankBatch() async throws {
-    func label() async throws {
-      let labeling = try Labeling(
-        options, agreement: 0.8, recall: [:], folder: folder.path("run"), resultsFrom: nil,
-        out: folder.path("labels.jsonl"), Reporter(note))
-      if !labeling.hasStudent { _ = try await labeling.run.start(threads: 1) }
-      _ = try await labeling.label(on: .thisProcess, threads: 1)
+    @discardableResult
+    func labelPhotos() async throws -> LabelSummary {
+      try await label(
+        options, to: folder.path("labels.jsonl"), agreement: 0.8, threads: 1, onEvent: note)
     }
     try writePhotos(60)
-    try await label()
+    let summary = try await labelPhotos()
+    #expect(summary.isCertified && summary.images == 60)
+    #expect(summary.student == folder.path("labels.run/student"))
+    let lines = try String(contentsOfFile: folder.path("labels.jsonl"), encoding: .utf8)
+    #expect(lines.split(separator: "\n").count == 60)
     let requests = server.requests.count
     for number in 0..<10 { try write("photos/frozen-\(number).tif", lowest: 1_000, seed: number) }
-    let error = await #expect(throws: ComdError.self) { try await label() }
+    let error = await #expect(throws: ComdError.self) { try await labelPhotos() }
     #expect(error.map { "\($0)" }?.contains("10 of 10 sampled images") == true)
+    #expect(error?.description.hasSuffix("pass `imageOptions.allowsBlankImages`") == true)
     #expect(server.requests.count == requests)
   }
 
   @Test("gives the rule that the user has chosen to local models, and saves the option")
-  func localModels() throws {
+  func localModels() async throws {
     try writePhotos(20)
     var options = options
     options.teacher = Teacher(Self.models + "/teacher")
     options.student = Self.models + "/student"
     options.imageOptions.pixelRange = PixelRange(low: 29_000, high: 30_000)
-    let settings = try Run(options, folder: folder.path("run")).settings
+    let settings = try await Run(options, folder: folder.path("run")).settings
     for path in [settings.models.teacher.path, settings.models.student.path] {
       #expect(try ImageProcessor.find(in: path)?.pixelMapping.range.description == "29000-30000")
     }
-    let saved = try ClusterSettings.load(file: folder.path("run/cluster.yaml"))
+    let saved = try RunSettings.load(file: folder.path("run/cluster.yaml"))
     #expect(saved.task?.imageOptions == options.imageOptions)
   }
 
@@ -176,7 +180,9 @@ final class ThermalImageTests: Sendable {
     try writePhotos(16)
     var options = options
     options.imageOptions.pixelRange = .full
-    let ofRun = #expect(throws: ComdError.self) { try Run(options, folder: folder.path("run")) }
+    let ofRun = await #expect(throws: ComdError.self) {
+      try await Run(options, folder: folder.path("run"))
+    }
     let ofPredict = await #expect(throws: ComdError.self) {
       try await predictWithTeacher(options.imageOptions)
     }
@@ -186,7 +192,7 @@ final class ThermalImageTests: Sendable {
     #expect(server.requests.isEmpty)
 
     options.imageOptions.allowsBlankImages = true
-    _ = try Run(options, folder: folder.path("run"))
+    _ = try await Run(options, folder: folder.path("run"))
     try await predictWithTeacher(options.imageOptions)
     #expect(try server.questions.compactMap(Self.image).count == 16)
   }

@@ -1,14 +1,14 @@
-import BlobStore
+import ComdBlobStore
 import ClusterFixtures
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
-@testable import Hub
+@testable import ComdHub
 
 @Suite("Commands with PEFT adapters and GGUF files", .timeLimit(.minutes(5)))
 struct AdapterCommandTests {

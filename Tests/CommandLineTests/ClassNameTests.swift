@@ -1,11 +1,11 @@
 import ArgumentParser
-import Datasets
+import ComdDatasets
 import Foundation
-import RecipeFiles
-import Tasks
+import ComdRecipes
+import ComdTasks
 import TestSupport
 import Testing
-import WireFormat
+import ComdWireFormat
 
 @testable import CommandLineTool
 

@@ -1,9 +1,9 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Settings
-import Store
-import Tasks
+import ComdSettings
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -68,7 +68,6 @@ struct ClassifierRunTests {
       reaction: Reaction(texts: texts) { _ in killWorker("w2", of: three) })
     #expect(run.log.contains("worker w2 was ended"))
     #expect(try Student(of: three) == Student(of: one))
-    try await trial.comd("replay", three)
   }
 
   @Test("resumes with the same result if it is killed while features are computed")
@@ -203,7 +202,7 @@ struct ClassifierRunTests {
       data: { images: photos }
       task: { prompt: Why?, labels: gone.csv }
       """)
-    func settings(teacher: String = "", requests: Int? = nil) throws -> ClusterSettings {
+    func settings(teacher: String = "", requests: Int? = nil) throws -> RunSettings {
       var options = RunOptions(teacher: Teacher(teacher), images: "")
       options.maxTeacherRequests = requests
       return try options.settings(in: "next", saved: nil, after: folder.path(""), Reporter { _ in })

@@ -1,5 +1,5 @@
 import Foundation
-import Locks
+import ComdLocks
 import Testing
 
 /// The `comd` executable that was built with these tests.

@@ -50,7 +50,7 @@ struct CommandTests {
     }
     let expected = [
       "init", "run", "coordinator", "worker", "status", "explain", "drain", "revoke", "pause",
-      "resume", "backup", "report", "replay", "model info", "model convert",
+      "resume", "backup", "report", "model info", "model convert",
       "model assemble", "generate", "parity logits", "parity gradients", "parity tokens",
       "parity image", "parity training", "plan", "export",
       "data check", "eval", "bench train", "bench prefill", "bench decode",
@@ -87,9 +87,6 @@ struct CommandTests {
       ["statsu"], ["model", "inof"], ["bench"], ["run"], ["run", "--workers", "2"],
       ["init", "--workers", "0"],
       ["worker", "--access", "a", "--threads", "many"],
-      ["replay"], ["replay", "r", "--seeds", "1"],
-      ["replay", "--to", "3:40"],
-      ["replay", "r", "--to", "noon"],
       ["report", "a", "--dir", "b"],
       ["report", "--no-such"], ["worker", "--access", "a", "--memory", "8 gigs"],
     ] {
@@ -101,7 +98,6 @@ struct CommandTests {
   func failures() async {
     #expect(await execute(["report", "--dir", "/not/there"]) == .failed)
     #expect(await execute(["status", "--dir", "/not/there"]) == .failed)
-    #expect(await execute(["replay", "/not/there"]) == .failed)
   }
 
   @Test("with invalid settings exits with 2")

@@ -1,6 +1,6 @@
 import ClusterFixtures
 import Foundation
-import Store
+import ComdStore
 import TestSupport
 import Testing
 
@@ -46,11 +46,10 @@ struct ConversationRunTests {
       """
     try Data(config.utf8).write(to: URL(filePath: cluster.config))
     let folder = cluster.folder + "/run"
-    for command in [["run", "--config", cluster.config, "--workers", "1", "--dir"], ["replay"]] {
-      let process = try ComdProcess(command + [folder], in: cluster.folder)
-      let (status, said) = (await process.end().status, await process.said())
-      try #require(status == 0, "\(said.suffix(5))")
-    }
+    let process = try ComdProcess(
+      ["run", "--config", cluster.config, "--workers", "1", "--dir", folder], in: cluster.folder)
+    let said = await process.said()
+    try #require(await process.end().status == 0, "\(said.suffix(5))")
     let report = try Data(contentsOf: URL(filePath: folder + "/report.json"))
     return Outcome(
       requests: try server.questions.map(written),

@@ -1,17 +1,17 @@
-import CoordinatorCore
-import Domain
-import Formats
+import ComdCoordinatorCore
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
-import Settings
-import Store
+import ComdKernels
+import ComdSettings
+import ComdStore
 import TestSupport
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import CoordinatorRuntime
-@testable import Transformer
+@testable import ComdCoordinatorRuntime
+@testable import ComdTransformer
 
 @Suite("The default precision")
 struct DefaultPrecisionTests {
@@ -49,7 +49,7 @@ struct DefaultPrecisionTests {
     }
   }
 
-  private func settings(teacher: String) throws -> ClusterSettings {
+  private func settings(teacher: String) throws -> RunSettings {
     let text = """
       run: a
       models:
@@ -57,14 +57,14 @@ struct DefaultPrecisionTests {
         student: { path: \(small) }
       data: { instructions: a.json, images: . }
       """
-    return try ClusterSettings.parse(text, file: folder.path("cluster.yaml"))
+    return try RunSettings.parse(text, file: folder.path("cluster.yaml"))
       .withModels(of: folder.path("run"), terminal)
   }
 
   private func startRun() throws {
     let store = try RunStore(folder: folder.path("run"))
     defer { store.close() }
-    try store.commit([.phase(.pretraining)])
+    try store.fixInputs([])
   }
 
   @Test("gives way to a configured one")

@@ -1,9 +1,9 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import JSON
-import Locks
-import Store
+import ComdJSON
+import ComdLocks
+import ComdStore
 import TestSupport
 import Testing
 

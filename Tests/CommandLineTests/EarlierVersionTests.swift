@@ -1,21 +1,30 @@
-import CSQLite
+import CComdSQLite
+import ComdStore
 import Foundation
 import TestSupport
 import Testing
 
+/// Each file's content and time of modification, by name.
+private func snapshot(of folder: String) throws -> [String: String] {
+  let files = FileManager.default
+  return try (files.subpathsOfDirectory(atPath: folder) + ["."]).reduce(into: [:]) {
+    let path = folder + "/" + $1
+    let date = try files.attributesOfItem(atPath: path)[.modificationDate] as? Date
+    let content = files.contents(atPath: path)?.base64EncodedString()
+    $0[$1] = "\(date?.timeIntervalSince1970 ?? 0) \(content ?? "")"
+  }
+}
+
+/// Runs SQL on the database of a run's folder, which it creates if necessary.
+private func execute(_ sql: String, inRun folder: String) throws {
+  var database: OpaquePointer?
+  try #require(sqlite3_open(folder + "/run.sqlite", &database) == SQLITE_OK)
+  defer { sqlite3_close(database) }
+  try #require(sqlite3_exec(database, sql, nil, nil, nil) == SQLITE_OK)
+}
+
 @Suite("What comd 1.x wrote", .timeLimit(.minutes(5)))
 struct EarlierVersionTests {
-  /// Each file's content and time of modification, by name.
-  private func snapshot(of folder: String) throws -> [String: String] {
-    let files = FileManager.default
-    return try (files.subpathsOfDirectory(atPath: folder) + ["."]).reduce(into: [:]) {
-      let path = folder + "/" + $1
-      let date = try files.attributesOfItem(atPath: path)[.modificationDate] as? Date
-      let content = files.contents(atPath: path)?.base64EncodedString()
-      $0[$1] = "\(date?.timeIntervalSince1970 ?? 0) \(content ?? "")"
-    }
-  }
-
   @Test("is refused by every command if it is a run, and left untouched")
   func run() async throws {
     let trial = try await TaskTrial(images: 60)
@@ -25,11 +34,8 @@ struct EarlierVersionTests {
     try FileManager.default.createDirectory(atPath: old, withIntermediateDirectories: true)
     try trial.folder.write(
       "old/report.json", #"{"run": "old", "finished": true, "iterations": []}"#)
-    var database: OpaquePointer?
-    try #require(sqlite3_open(old + "/run.sqlite", &database) == SQLITE_OK)
-    let schema = "PRAGMA journal_mode = WAL; CREATE TABLE facts (key); PRAGMA user_version = 18"
-    try #require(sqlite3_exec(database, schema, nil, nil, nil) == SQLITE_OK)
-    sqlite3_close(database)
+    try execute(
+      "PRAGMA journal_mode = WAL; CREATE TABLE facts (key); PRAGMA user_version = 18", inRun: old)
     let before = try snapshot(of: old)
     let options = [
       "--teacher", TaskTrial.models + "/teacher", "--student", TaskTrial.models + "/student",
@@ -42,8 +48,7 @@ struct EarlierVersionTests {
       ["export", "--model", TaskTrial.models + "/student", "--out", new],
     ]
     for arguments in commands.map({ $0 + ["--dir", old] }) + [
-      ["replay", old],
-      ["run", "--config", config, "--dir", new, "--results-from", old],
+      ["run", "--config", config, "--dir", new, "--results-from", old]
     ] {
       let process = try ComdProcess(arguments, in: trial.folder.path, log: "info", reaction: nil)
       let (end, said) = (await process.end(), await process.said().joined())
@@ -85,5 +90,82 @@ struct EarlierVersionTests {
     try trial.folder.write("student/comd_task.json", #"{"format_version": 2,"# + card.dropFirst())
     let newer = try await trial.comd(more: predict + [trial.folder.path("other.jsonl")], status: 1)
     #expect(newer.log.contains("a newer version of comd"))
+  }
+}
+
+@Suite("What comd 2.0 wrote", .timeLimit(.minutes(5)))
+struct RemovedFeatureTests {
+  /// Turns a run into one of format 22. That had the selected images among its instructions, and
+  /// other columns in the tables that are dropped here, so nothing may read those.
+  private static let downgrade = """
+    INSERT INTO instructions (id, image, text, task, tuning)
+      SELECT number, digest, '', 'conversation', iteration FROM training_images;
+    DROP TABLE training_images; DROP TABLE decisions; DROP TABLE working_models;
+    DROP TABLE run; DROP TABLE jobs; DROP TABLE job_states; DROP TABLE costs;
+    ALTER TABLE evaluations DROP COLUMN after_training;
+    ALTER TABLE evaluation_categories DROP COLUMN after_training;
+    PRAGMA user_version = 22;
+    """
+
+  @Test("is not resumed if it is a run, but its paid answers are imported and its student loads")
+  func run() async throws {
+    let trial = try await TaskTrial(images: 120)
+    let server = try ScriptedServer { _, body in
+      .json(completion(body.utf8.count.isMultiple(of: 3) ? "sand" : "water"))
+    }
+    defer { server.close() }
+    let old = trial.folder.path("old")
+    let command = [
+      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
+      "?", "--choices", "sand,water", "--student", TaskTrial.models + "/teacher:16", "--iterations",
+      "2", "--max-teacher-requests", "100", "--workers", "1",
+    ]
+    try await trial.comd(more: command + ["--dir", old])
+    try #require(try trial.report("old").iterations.count == 2)
+    try execute(Self.downgrade, inRun: old)
+    let before = try snapshot(of: old)
+
+    for (arguments, status) in [(command, Int32(1)), (["status"], 2), (["show", "1"], 2)] {
+      let refused = try await trial.comd(more: arguments + ["--dir", old], status: status)
+      #expect(refused.log.contains("\(old) is a run of comd 2.0"), "\(arguments)")
+      #expect(refused.log.contains("`--results-from \(old)`"), "\(arguments)")
+    }
+    #expect(try snapshot(of: old) == before)
+
+    let paid = server.questions
+    try await trial.comd(
+      more: command + ["--dir", trial.folder.path("new"), "--results-from", old])
+    #expect(Set(server.questions.dropFirst(paid.count)).isDisjoint(with: paid))
+    #expect(try #require(try trial.report("new").jobs?.reused) > paid.count / 2)
+
+    let predicted = try await trial.comd(
+      "predict", old + "/student", trial.images, "--out", trial.folder.path("answers.jsonl"))
+    #expect(try trial.lines("answers.jsonl").count == 120)
+    #expect(predicted.log.contains("images were reused from the student's run"))
+  }
+
+  @Test("answers as it did then if it is a shrunk model")
+  func shrunkModel() async throws {
+    let trial = try await TaskTrial(images: 1)
+    let image = try Data(contentsOf: URL(filePath: fixture("Transformer/smolvlm/picture-0.png")))
+    try trial.folder.write("one/a.png", [UInt8](image))
+    try await trial.comd(
+      "predict", fixture("EarlierVersions/shrunk-smolvlm"), trial.folder.path("one"), "--prompt",
+      "What?", "--choices", "red,blue", "--precision", "f32", "--out", trial.folder.path("a.jsonl"))
+    let probabilities = try trial.lines("a.jsonl").first?["probabilities"] as? [String: Double]
+    let blue = try #require(probabilities?["blue"])
+    #expect(abs(blue - 0.001351) < 3e-6)
+  }
+
+  @Test("gets a warning if it is a config file with `journal`", arguments: ["run", "coordinator"])
+  func journal(command: String) async throws {
+    // The command ends after it has read the file, because there are too few images.
+    let trial = try await TaskTrial(images: 1)
+    let text = try String(contentsOfFile: trial.config(), encoding: .utf8)
+    let config = try trial.folder.write(
+      "old.yaml", text.replacing("dashboard: none", with: "dashboard: none, journal: 4GiB"))
+    let (_, log) = try await trial.comd(
+      command, "--config", config, "--dir", trial.folder.path("run"), status: 2)
+    #expect(log.contains("coordinator.journal: ignored") && log.contains("too few to learn from"))
   }
 }

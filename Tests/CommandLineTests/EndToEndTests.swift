@@ -1,7 +1,7 @@
-import Store
+import ComdStore
 import ClusterFixtures
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
 import Testing
 

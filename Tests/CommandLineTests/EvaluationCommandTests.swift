@@ -1,14 +1,14 @@
-import Datasets
-import Formats
+import ComdDatasets
+import ComdFormats
 import Foundation
 import ModelTools
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import Store
+@testable import ComdStore
 
 @Suite("A benchmark")
 struct EvaluationCommandTests {

@@ -1,6 +1,6 @@
-import Store
+import ComdStore
 import ClusterFixtures
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import TestSupport
 import Testing

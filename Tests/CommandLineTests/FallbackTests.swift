@@ -1,14 +1,14 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import HTTPClient
-import Store
+import ComdHTTPClient
+import ComdStore
 import TestSupport
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("A student with a fallback", .timeLimit(.minutes(5)))
 struct FallbackTests {

@@ -1,10 +1,10 @@
-import Store
-import CoordinatorRuntime
-import Domain
+import ComdStore
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @testable import Comd
 @testable import CommandLineTool

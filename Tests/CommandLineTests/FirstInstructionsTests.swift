@@ -1,11 +1,11 @@
 import ArgumentParser
 import ClusterFixtures
-import CoordinatorRuntime
-import Distillation
-import Domain
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Settings
-import Store
+import ComdSettings
+import ComdStore
 import TestSupport
 import Testing
 
@@ -61,7 +61,7 @@ final class FirstInstructionsTests: Sendable {
 
   @Test("are the same, and no stored one is requested again, if the coordinator is killed")
   func killed() async throws {
-    // After two probes and six replies, the server stalls.
+    // After two checks and six replies, the server stalls.
     let server = try ScriptedServer { number, body in
       number == 9 ? .late(.seconds(60), .cut) : reply(body)
     }
@@ -80,7 +80,6 @@ final class FirstInstructionsTests: Sendable {
     let (status, log) = try await run()
     try #require(status == 0, "\(log)")
     #expect(server.firstRequests.count - before == 16 - stored)
-    #expect(try await trial.replayed().differs == nil)
     let resumed = try written()
     try FileManager.default.removeItem(atPath: file)
     #expect(try await trial.undisturbed() == Student(of: trial.run))
@@ -96,7 +95,7 @@ final class FirstInstructionsTests: Sendable {
     try configure(server, extra: "budget: 7")
     let stopped = try await run()
     #expect(stopped.status == 1 && stopped.log.contains("raise --budget"), "\(stopped.log)")
-    #expect(server.firstRequests.count == 5 && server.requests.count == 7, "with two probes")
+    #expect(server.firstRequests.count == 5 && server.requests.count == 7, "with two checks")
 
     let images = trial.folder + "/images/"
     try FileManager.default.removeItem(atPath: images + "run-00001.png")
@@ -117,7 +116,6 @@ final class FirstInstructionsTests: Sendable {
         == ["duplicate image": 1, "no image data: download the image again, or remove it": 1])
     #expect(report.evaluationRuns.map(\.name) == [RunReport.validationSet])
     #expect(report.jobs?.lost == 0)
-    #expect(try await trial.replayed().differs == nil)
   }
 
   @Test("can be written by the user instead, if no reply of a local teacher is usable")
@@ -152,7 +150,7 @@ final class FirstInstructionsTests: Sendable {
       "--student", trial.folder + "/student", "--images", trial.folder + "/images",
       "--instructions-per-image", "2", "--max-teacher-requests", "500", "--selection", "margin",
     ])
-    let settings = try ClusterSettings.load(file: try options.save(in: trial.run))
+    let settings = try RunSettings.load(file: try options.save(in: trial.run))
     #expect(settings.reading.instructionsPerImage == 2)
     #expect(settings.method.selection == .margin && settings.method.maxTeacherRequests == 500)
     let key = FileManager.default.currentDirectoryPath + "/keys/t"

@@ -1,14 +1,14 @@
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-import Store
-import Tasks
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import RecipeFiles
+@testable import ComdRecipes
 
 /// Copies of a JSON text, in each of which one number is one of these values.
 func withEachNumberReplaced(_ json: String, by values: [String]) -> [String] {
@@ -49,6 +49,7 @@ struct ForeignRunTests {
       "--prompt", "is there a circle ?", "--choices", "yes,no")
     func review() async throws {
       let session = try ReviewSession(run: run, Reporter { _ in })
+      defer { session.close() }
       _ = try await session.answer("undo", body: Data())
       try await session.publish()
     }

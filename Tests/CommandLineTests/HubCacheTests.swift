@@ -1,11 +1,11 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 import TestSupport
 import Testing
 
-@testable import Hub
+@testable import ComdHub
 
 private func snapshot(_ hub: TinyHub, _ file: String) -> String {
   hub.home.path("hub/models--owner--tiny/snapshots/\(TinyHub.commit)/\(file)")
@@ -43,6 +43,7 @@ struct HubCacheTests {
       #expect([0o664, 0o775].contains(mode(hub.home.path("hub/" + name))), "\(name)")
     }
     #expect(mode(hub.home.path("run/run.sqlite")) == 0o600)
+    #expect(mode(hub.home.path("run/lock")) == 0o600)
   }
 
   @Test(

@@ -1,14 +1,14 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import BlobStore
-import Locks
+import ComdBlobStore
+import ComdLocks
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
-@testable import Hub
+@testable import ComdHub
 
 /// A mock Hub on loopback with one model, `owner/tiny`: a small random SmolVLM.
 final class TinyHub: Sendable {

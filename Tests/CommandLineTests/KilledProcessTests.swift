@@ -1,6 +1,6 @@
-import Store
+import ComdStore
 import ClusterFixtures
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import Testing
 
@@ -49,10 +49,6 @@ struct KilledProcessTests {
     #expect(try Student(of: trial.run) == expected)
     // The workers exit when the run ends.
     for worker in workers { #expect(await worker.end().status == 0) }
-    let past = try await trial.replayed()
-    #expect(past.differs == nil)
-    #expect(past.comparisons > 0)
-    #expect(past.happenings.count { $0.what == "a coordinator started" } == killedIn.count + 1)
   }
 
   /// Adds the log of one more coordinator, which must not request jobs accepted before it.
@@ -82,9 +78,6 @@ struct KilledProcessTests {
     #expect(fineTuning.values.contains { $0.contains("w2") && $0.count > 1 }, "\(fineTuning)")
     #expect(fineTuning.values.contains { !$0.contains("w2") }, "\(fineTuning)")
     #expect(try Student(of: trial.run) == expected)
-    let past = try await trial.replayed()
-    #expect(past.differs == nil && past.comparisons > 0)
-    #expect(past.happenings.contains { $0.what.contains("w2#") && $0.what.contains(" left: ") })
   }
 
   @Test("admits a worker that joins during fine-tuning, and produces the same student")

@@ -1,13 +1,13 @@
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import Logging
-import Settings
-import Tasks
+import ComdSettings
+import ComdTasks
 import TestSupport
 import Testing
 
-@testable import Datasets
-@testable import RecipeFiles
+@testable import ComdDatasets
+@testable import ComdRecipes
 
 @Suite("A table of labels")
 struct LabelTableTests {
@@ -28,7 +28,7 @@ struct LabelTableTests {
     -> [String: TaskSplit.Label]
   {
     let path = try folder.write(name, table)
-    let settings = try ClusterSettings.parse(
+    let settings = try RunSettings.parse(
       """
       models: { teacher: { path: a }, student: { path: b } }
       data: { images: photos }

@@ -1,8 +1,8 @@
-import Formats
+import ComdFormats
 import Foundation
-import Locks
-import Store
-import Tasks
+import ComdLocks
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -66,7 +66,6 @@ struct LabelTests {
     #expect(
       summary.sources["student"] ?? 0 > 300 && lines.allSatisfy { $0["confidence"] is Double })
     #expect(try trial.report("a.run").iterations.count > 1)
-    try await trial.comd("replay", trial.folder.path("a.run"))
     #expect(try await trial.comd("report", trial.folder.path("a.run")).output.contains("a.run"))
 
     for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
@@ -190,16 +189,19 @@ struct LabelTests {
     #expect(summary.skipped.images == 1 && summary.skipped.problems[0].contains("zz-damaged.png"))
 
     refuses.withLock { $0 = false }
-    let replies = try trial.text("a.run/label/teacher.jsonl").split(separator: "\n")
-    let answered = replies.filter { !$0.contains("invalid") }
-    try trial.folder.write("a.run/label/teacher.jsonl", answered.map { $0 + "\n" }.joined())
+    // Only the ledger has the answers, so this file lists nothing but the failures.
+    let failures = try trial.lines("a.run/label/teacher.jsonl")
+    #expect(!failures.isEmpty && failures.allSatisfy { $0["answer"] is NSNull })
+    try trial.folder.write("a.run/label/teacher.jsonl", "")
     _ = try await label()
     #expect(try trial.summary("a.run").certificates[0].unanswered == 0)
+    let asked = try trial.lines("a.run/label/asked.jsonl")
+    #expect(asked.count >= failures.count && asked.allSatisfy { $0["answer"] == nil })
 
-    let path = trial.folder.path("a.run/label/teacher.jsonl")
+    let otherLedger = try Ledger(file: trial.folder.path("other.ledger"))
     let task = try #require(try TaskCard.read(inModel: trial.folder.path("a.run/student"))).task
     #expect(throws: ComdError.self) {
-      try TeacherReplyFile(path, task: task, teacher: nil, Reporter { _ in })
+      try AskedImages(in: trial.folder.path("a.run/label"), task: task, ledger: otherLedger)
     }
 
     try trial.folder.write("labels.csv", "image,label\n\(name),no\n")
@@ -306,13 +308,13 @@ struct ReviewTests {
     let run = trial.folder.path("a.run")
     try await trial.label(
       "a.jsonl", "--teacher-model", "m", "--agreement", "0.5", teacher: server.url)
-    var session = Optional(try ReviewSession(run: run, Reporter { _ in }))
+    let session = try ReviewSession(run: run, Reporter { _ in })
     func send(_ route: String, _ body: String? = nil) async throws -> Page {
-      let reply = try await session?.answer(route, body: body.map { Data($0.utf8) })
+      let reply = try await session.answer(route, body: body.map { Data($0.utf8) })
       return try JSONDecoder().decode(Page.self, from: #require(reply))
     }
-    let work = Task { [session] in
-      try await session?.work(teacher: Teacher(server.url, servedModel: "m"), limit: 500)
+    let work = Task {
+      try await session.work(teacher: Teacher(server.url, servedModel: "m"), limit: 500)
     }
     // The page is not busy until the work has begun.
     var page = try await send("state")
@@ -326,7 +328,7 @@ struct ReviewTests {
         page = try await send("state")
         continue
       }
-      #expect(try await session?.answer("image/" + item.id, body: nil)?.isEmpty == false)
+      #expect(try await session.answer("image/" + item.id, body: nil)?.isEmpty == false)
       // The student is always right. Its answer comes first if the image's digest is odd.
       let lastByte = try #require(UInt8(item.id.suffix(2), radix: 16))
       let isFirst = lastByte % 2 == 1
@@ -337,7 +339,7 @@ struct ReviewTests {
     }
     work.cancel()
     _ = await work.result
-    try await session?.publish()
+    try await session.publish()
     let verdict = try #require(try trial.report("a.run").verdict)
     #expect(verdict.review?.better == .student && page.decided <= 60 && orders.count == 2)
     for file in ["report.html", "student/README.md"] {
@@ -346,8 +348,14 @@ struct ReviewTests {
     #expect(try trial.lines("a.run/review-labels.jsonl").count == page.decided)
     #expect(try await send("undo", "{}").decided == page.decided - 1)
     #expect(try trial.lines("a.run/review-labels.jsonl").count == page.decided - 1)
-    #expect(try await session?.answer("image/../../run.sqlite", body: nil) == nil)
-    session = nil
+    #expect(try await session.answer("image/../../run.sqlite", body: nil) == nil)
+    let result = await session.result
+    session.close()
+    // A new session finds the same, although it has to read the teacher's answers from the ledger.
+    #expect(try !trial.text("a.run/review.json").contains(#""teacher":"#))
+    let reopened = try ReviewSession(run: run, Reporter { _ in })
+    #expect(await reopened.result == result)
+    reopened.close()
 
     try await trial.label(
       "a.jsonl", "--teacher-model", "m", "--agreement", "0.5", teacher: server.url)

@@ -1,13 +1,13 @@
 import CommandLineTool
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import Shapes
+import ComdShapes
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @testable import DeveloperTool
 

@@ -1,9 +1,9 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import JSON
-import Locks
-import Tasks
+import ComdJSON
+import ComdLocks
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -164,9 +164,12 @@ struct PredictTests {
       NSTemporaryDirectory() + $0 + "\(command)-\(UUID())"
     }
     for path in paths { try #require(mkdir(path, 0o700) == 0) }
-    let all = try paths + [makeScratchFolder(command), makeScratchFolder(command)]
-    defer { for path in all { rmdir(path) } }
+    defer { for path in paths { rmdir(path) } }
+    let inUse = try [ScratchFolder(for: command), ScratchFolder(for: command)]
+    let all = paths + inUse.map(\.path)
     #expect(all.map(FileManager.default.fileExists) == [false, true, true, true])
+    for folder in inUse { folder.remove() }
+    #expect(all.map(FileManager.default.fileExists) == [false, true, false, false])
   }
 
   @Test("leaves a file alone that has other answers, or other content")

@@ -1,11 +1,11 @@
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import Store
+@testable import ComdStore
 
 /// A report of two iterations, the second still in progress.
 let exampleReport = """

@@ -1,6 +1,6 @@
 import ClusterFixtures
 import Foundation
-import Locks
+import ComdLocks
 import TestSupport
 import Testing
 

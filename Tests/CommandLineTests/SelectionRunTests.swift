@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Foundation
-import Store
-import Tasks
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -57,7 +57,6 @@ struct SelectionRunTests {
     let (_, log) = try await trial.comd("run", "--config", config, "--dir", run)
     #expect((90...100).contains(server.requests.count))
     #expect(log.contains("phase: selecting 1") && log.contains("too few to learn from"))
-    try await trial.comd("replay", run)
   }
 
   @Test("with images alone, asks about other images in each iteration, as data check forecasts")

@@ -1,14 +1,14 @@
-import Settings
+import ComdSettings
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import CoordinatorRuntime
+@testable import ComdRecipes
 
 @Suite("The estimate of a run's requests to endpoints")
 struct ServerRequestsTests {
   private func requests(_ method: String) throws -> [String: Int] {
-    let settings = try ClusterSettings.parse(
+    let settings = try RunSettings.parse(
       """
       models: { teacher: { endpoint: "http://127.0.0.1:1/v1", model: m }, student: { path: s } }
       data: { instructions: i, images: p }

@@ -1,10 +1,10 @@
 import ClusterFixtures
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
-import WireFormat
+import ComdBlobStore
+import ComdWireFormat
 import Testing
-import Transport
+import ComdTransport
 
 @testable import Comd
 @testable import CommandLineTool

@@ -1,5 +1,5 @@
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 import Foundation
 import Testing
 
@@ -30,7 +30,7 @@ struct StatusPageTests {
 
   @Test("shows the phase's progress, what it waits for, the workers, and recent events")
   func page() throws {
-    let lines = statusPage(try report(workers: 2), rows: .max)
+    let lines = statusPage(try report(workers: 2))
     let bar = String(repeating: "█", count: 15) + String(repeating: "░", count: 5)
     #expect(
       lines[0]
@@ -41,7 +41,7 @@ struct StatusPageTests {
     #expect(lines.contains("tokens      judge: 900 in, 28 out, 7 requests; cost 0.12"))
     #expect(lines.last?.hasSuffix("w3 left") == true)
     #expect(!lines.contains { $0.contains("dropped") })
-    let liars = statusPage(try report(workers: 2, dropped: 17), rows: .max)
+    let liars = statusPage(try report(workers: 2, dropped: 17))
     #expect(liars.contains { $0.hasSuffix("dropped  activity") })
     #expect(liars.contains { $0.hasSuffix(" 17  holds 3 jobs") })
   }

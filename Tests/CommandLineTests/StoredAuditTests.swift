@@ -1,12 +1,12 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import Store
+import ComdStore
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("A fallback's audit over several calls")
 struct StoredAuditTests {

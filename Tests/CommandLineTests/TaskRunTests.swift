@@ -1,8 +1,8 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Store
-import Tasks
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -151,6 +151,11 @@ struct TaskRunTests {
     #expect(
       try trial.report("first").verdict?.notes.contains { $0.contains("no valid answer") } == true)
 
+    let shown = try await trial.comd("show", "1", "--dir", trial.folder.path("first")).output
+    #expect(shown.contains("what covers the ground ?") && shown.contains("image: " + trial.images))
+    #expect(shown.hasPrefix("training image 1, ") && !shown.contains("judged"), "\(shown)")
+    #expect(shown.contains("teacher: water\n") || shown.contains("teacher: No idea."), "\(shown)")
+
     // Every answer in the table is corrected, and the limit now allows the remaining images.
     let review = try trial.text("first/review.csv")
     try trial.folder.write("first/review.csv", review.replacing(",\n", with: ",Stars\n"))
@@ -182,23 +187,22 @@ struct TaskRunTests {
     }
   }
 
-  @Test("with a schema shrinks the student, whose answers are valid and whose encoder is reused")
+  @Test("with a schema gives valid answers, and the same student again from its results")
   func schema() async throws {
     let trial = try await TaskTrial(images: 24)
     let schema = try trial.folder.write("s.json", #"{"properties": {"red": {"type": "boolean"}}}"#)
     let model = fixture("Transformer/smolvlm")
     let options = [
       "--teacher", model, "--student", model, "--images", trial.images, "--prompt", "What?",
-      "--schema", schema, "--resolution", "8", "--workers", "1",
+      "--schema", schema, "--resolution", "16", "--workers", "1",
     ]
     let first = trial.folder.path("first")
     let (output, log) = try await trial.comd("run", "--dir", first, more: options)
     #expect(
       log.contains("18 training images are probably too few")
-        && output.contains("--resolution auto"))
+        && output.contains("a larger --student"))
     let report = try trial.report("first")
-    #expect(report.pretraining?.steps == 25 && report.verdict?.fields.map(\.name) == ["red"])
-    #expect(log.contains("distills the vision encoder on 18 images (25 steps)"))
+    #expect(report.pretraining == nil && report.verdict?.fields.map(\.name) == ["red"])
     try await trial.comd(
       "predict", first + "/student", trial.images, "--out", trial.folder.path("a.jsonl"))
     #expect(
@@ -216,39 +220,7 @@ struct TaskRunTests {
     #expect(changed.log.contains("--results-from"))
     try await trial.comd(
       "run", "--dir", trial.folder.path("second"), "--results-from", first, more: options)
-    #expect(try trial.report("second").pretraining == nil)
     #expect(try Student(of: trial.folder.path("second")) == Student(of: first))
-  }
-
-  @Test("distills the encoder again for other weights at the same path, or another seed or recipe")
-  func otherEncoder() async throws {
-    let trial = try await TaskTrial(images: 24)
-    let (model, first) = (trial.folder.path("model"), trial.folder.path("first"))
-    try FileManager.default.copyItem(atPath: fixture("Transformer/smolvlm"), toPath: model)
-    func log(_ run: String, _ settings: String, _ more: [String]) async throws -> String {
-      let config = try trial.folder.write(
-        run + ".yaml",
-        """
-        models: { teacher: { path: \(fixture("Transformer/smolvlm")) }, student: { path: model } }
-        data: { images: \(trial.images) }
-        task: { prompt: What?, choices: [red, blue], resolution: 8 }
-        \(settings)
-        """)
-      return try await trial.comd(
-        "run", "--config", config, "--dir", trial.folder.path(run), "--workers", "1", more: more
-      ).log
-    }
-    _ = try await log("first", "", [])
-    let next = ["--results-from", first, "--preview"]
-    #expect(try await log("same", "", next).contains("is distilled already"))
-    #expect(try await log("seed", "method: { seed: 2 }", next).contains("differs in method.seed"))
-    let rate = try await log("rate", "pretrain: { learning_rate: 1e-4 }", next)
-    #expect(rate.contains("differs in pretrain.learning_rate"))
-    var weights = try Data(contentsOf: URL(filePath: model + "/model.safetensors"))
-    weights[weights.count - 4] ^= 1
-    try weights.write(to: URL(filePath: model + "/model.safetensors"))
-    let replaced = try await log("weights", "", next)
-    #expect(replaced.contains("differs in the student") && !replaced.contains("distilled already"))
   }
 
   @Test(
@@ -291,23 +263,6 @@ struct TaskRunTests {
     let processor = try ImageProcessor.find(in: trial.folder.path("c/student"))
     #expect(processor?.pads == true && processor?.paddedTiles == 2)
     #expect(try trial.text("c/student/README.md").contains("max(image.size), 4096, 2\n"))
-  }
-
-  @Test("does not blame the resolution if the images are no larger than the student's input")
-  func smallImages() async throws {
-    let trial = try await TaskTrial(images: 1)
-    var generator = SeededRandom(seed: 1)
-    for number in 0..<20 {
-      let pixels = (0..<3 * 64).map { _ in UInt8.random(in: 0...255, using: &generator) }
-      let image = Image(width: 8, height: 8, pixels: pixels)
-      try trial.folder.write("small/\(number).png", image.png())
-    }
-    let model = fixture("Transformer/smolvlm")
-    let (output, _) = try await trial.comd(
-      "run", "--teacher", model, "--student", model, "--images", trial.folder.path("small"),
-      "--prompt", "What?", "--choices", "red,blue", "--resolution", "8", "--workers", "1", "--dir",
-      trial.folder.path("run"))
-    #expect(output.contains("a larger --student") && !output.contains("--resolution"))
   }
 
   @Test("calls its student slow only if it is, whatever the outcome", arguments: [1, 9])

@@ -1,8 +1,8 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Store
-import Tasks
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 

@@ -1,11 +1,11 @@
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-import Locks
-import RecipeFiles
-import Settings
-import Store
-import Tasks
+import ComdLocks
+import ComdRecipes
+import ComdSettings
+import ComdStore
+import ComdTasks
 import TestSupport
 import Testing
 
@@ -64,6 +64,7 @@ struct TeacherIdentityTests {
   /// Reviews until a message appears, or the review fails. Each disagreement is decided at once.
   private func review(_ teacher: Teacher, limit: Int? = nil, until message: String) async throws {
     let session = try ReviewSession(run: run, messages.reporter)
+    defer { session.close() }
     try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask { try await session.work(teacher: teacher, limit: limit) }
       group.addTask { [messages] in

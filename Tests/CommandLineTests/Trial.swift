@@ -1,10 +1,10 @@
-import Store
+import ComdStore
 import ClusterFixtures
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
-import Locks
+import ComdLocks
 import Testing
-import Transport
+import ComdTransport
 
 @testable import Comd
 @testable import CommandLineTool
@@ -58,15 +58,6 @@ struct Trial: Sendable {
     return folder + "/keys"
   }
 
-  /// The result of replaying the run's journal.
-  func replayed() async throws -> ReplayedPast {
-    let (status, output) = try await start("replay", run, "--json").end()
-    #expect(status == 0)
-    let decoder = JSONDecoder()
-    decoder.keyDecodingStrategy = .convertFromSnakeCase
-    return try decoder.decode(ReplayedPast.self, from: Data(output.utf8))
-  }
-
   /// The same settings in a separate folder, run by one worker without faults.
   func undisturbed() async throws -> Student {
     let alone = folder + "/undisturbed"
@@ -77,16 +68,6 @@ struct Trial: Sendable {
     #expect(changed.contains { $0.hasPrefix("language_model.") })
     return try Student(of: alone)
   }
-}
-
-/// The fields that are read from `comd replay --json`.
-struct ReplayedPast: Decodable {
-  struct Happening: Decodable {
-    var what: String
-  }
-  var comparisons: Int
-  var differs: String?
-  var happenings: [Happening]
 }
 
 /// A run's student: the reported digest, and the bytes in its output folder.

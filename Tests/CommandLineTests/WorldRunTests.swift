@@ -1,10 +1,10 @@
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import Testing
 
 @testable import Comd
 @testable import CommandLineTool
-@testable import Store
+@testable import ComdStore
 
 private let top = URL(filePath: #filePath).deletingLastPathComponent()
   .deletingLastPathComponent().deletingLastPathComponent().path

@@ -1,13 +1,13 @@
-import Domain
-import Settings
+import ComdDomain
+import ComdSettings
 import Testing
 
 @Suite("The settings of a classifier")
 struct ClassifierSettingsTests {
   private func parse(student: String? = nil, task: String = "choices: [a, b]", _ more: String = "")
-    throws(SettingsError) -> ClusterSettings
+    throws(SettingsError) -> RunSettings
   {
-    try ClusterSettings.parse(
+    try RunSettings.parse(
       """
       models: { teacher: { path: t }\(student.map { ", student: { \($0) }" } ?? "") }
       data: { images: i }
@@ -36,7 +36,7 @@ struct ClassifierSettingsTests {
     #expect(encoders.map(\.model) == ["org/name@v1", "/run/own"])
     #expect(encoders.map(\.pixels) == [126, 56] && encoders.map(\.layers) == [4, nil])
     #expect(settings.finetune.augmentation == ImageAugmentation(cropScale: 0.7, flips: true))
-    #expect(try ClusterSettings.parse(settings.redacted, file: "/run/cluster.yaml") == settings)
+    #expect(try RunSettings.parse(settings.redacted, file: "/run/cluster.yaml") == settings)
     let others = try parse(
       student: "encoder: [\"org/name@v1:126:4\"]", "finetune: { trainable: all }")
     #expect(others.pinnedValues.count { settings.pinnedValues[$0] != $1 } == 2)

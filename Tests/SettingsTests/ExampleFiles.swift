@@ -1,4 +1,4 @@
-import Settings
+import ComdSettings
 
 /// The example of the project's manual.
 let example = """
@@ -32,9 +32,9 @@ let least = """
   """
 
 /// The problems in a config text, if any.
-func problems(_ text: String, inputs: ClusterSettings.Inputs = .unchecked) -> [SettingsProblem] {
+func problems(_ text: String, inputs: RunSettings.Inputs = .unchecked) -> [SettingsProblem] {
   do throws(SettingsError) {
-    _ = try ClusterSettings.parse(text, file: "/there/cluster.yaml", inputs: inputs)
+    _ = try RunSettings.parse(text, file: "/there/cluster.yaml", inputs: inputs)
     return []
   } catch {
     return error.problems

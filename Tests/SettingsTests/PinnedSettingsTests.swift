@@ -1,7 +1,7 @@
-import ChatTemplates
-import Distillation
-import Domain
-import Settings
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
+import ComdSettings
 import Testing
 
 @Suite("Pinned settings")
@@ -10,8 +10,8 @@ struct PinnedSettingsTests {
     values { $0.finetune.adapters = LoRAConfig(targets: targets) }
   }
 
-  private func values(after change: (inout ClusterSettings) -> Void) -> [String: String] {
-    var settings = ClusterSettings(
+  private func values(after change: (inout RunSettings) -> Void) -> [String: String] {
+    var settings = RunSettings(
       models: ModelsSettings(teacher: .teacher(path: "t"), student: .student(path: "s")),
       data: DataSettings(instructions: "q", images: "i"))
     change(&settings)
@@ -28,7 +28,7 @@ struct PinnedSettingsTests {
   func keys() {
     let before = values { _ in }
     // Only keys present on both sides are compared.
-    func changed(by change: (inout ClusterSettings) -> Void) -> [String] {
+    func changed(by change: (inout RunSettings) -> Void) -> [String] {
       values(after: change).filter { before[$0] != nil && before[$0] != $1 }.map(\.key)
     }
     #expect(changed { $0.finetune.batch += 1 } == ["finetune.batch_size"])

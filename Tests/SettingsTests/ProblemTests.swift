@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import Settings
+import ComdSettings
 import TestSupport
 import Testing
 
@@ -286,12 +286,12 @@ struct ProblemTests {
 
   @Test("a settings file that is missing or is not text is reported by name")
   func noFile() throws {
-    #expect(throws: SettingsError.self) { try ClusterSettings.load(file: "/not/there.yaml") }
+    #expect(throws: SettingsError.self) { try RunSettings.load(file: "/not/there.yaml") }
     let folder = try TemporaryFolder()
     for bytes in [Data([0xff, 0xfe, 0x00]), Data(repeating: 0x20, count: 1 << 21)] {
       let file = try folder.write("cluster.yaml", bytes)
       let error = #expect(throws: SettingsError.self) {
-        try ClusterSettings.load(file: file)
+        try RunSettings.load(file: file)
       }
       #expect(error?.problems.first?.file == file)
       guard case .syntax = error?.problems.first?.kind else {

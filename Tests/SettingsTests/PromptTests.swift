@@ -1,6 +1,6 @@
-import Distillation
+import ComdDistillation
 import Foundation
-import Settings
+import ComdSettings
 import TestSupport
 import Testing
 
@@ -13,7 +13,7 @@ struct PromptTests {
   /// Writes the given files, and returns settings that use this folder for their prompts.
   private func load(_ files: [String: String]) throws -> PromptSet {
     for (name, text) in files { try folder.write(name, text) }
-    let settings = try ClusterSettings.parse(
+    let settings = try RunSettings.parse(
       least + "prompts: .\n", file: folder.path("cluster.yaml"))
     return try settings.loadPrompts()
   }

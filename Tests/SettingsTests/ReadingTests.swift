@@ -1,8 +1,8 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Settings
+import ComdSettings
 import TestSupport
 import Testing
 
@@ -10,7 +10,7 @@ import Testing
 struct ReadingTests {
   @Test("from the manual is read completely")
   func manual() throws {
-    let settings = try ClusterSettings.parse(example, file: "/there/cluster.yaml")
+    let settings = try RunSettings.parse(example, file: "/there/cluster.yaml")
     #expect(settings.run == "demo")
     #expect(settings.coordinator.control.zeroMQ == "tcp://0.0.0.0:7700")
     #expect(settings.coordinator.bulk == Endpoint(host: "0.0.0.0", port: 7701))
@@ -25,21 +25,49 @@ struct ReadingTests {
     #expect(settings.evaluate.map(\.path) == ["/there/data/scienceqa"])
   }
 
-  @Test("with an encoder teacher has other defaults for pretraining, and no captions")
+  @Test("with `journal` is read as without it, with a warning")
+  func journal() throws {
+    var warnings: [SettingsProblem] = []
+    let settings = try RunSettings.parse(least + "coordinator: { journal: 4GiB }", file: "/a.yaml")
+    {
+      warnings.append($0)
+    }
+    #expect(try settings == RunSettings.parse(least, file: "/a.yaml"))
+    #expect(warnings.map(\.key) == ["coordinator.journal"] && warnings.map(\.line) == [7])
+    let misspelled = try #require(problems(adding: "coordinator: { journl: 4GiB }").first)
+    #expect(
+      misspelled.kind == .unknownKey(nearest: nil, allowed: ["control", "bulk", "dashboard"]))
+  }
+
+  @Test("with encoder distillation is refused with advice, unless an earlier run has saved it")
   func encoderDistillation() throws {
-    let pretrain = "pretrain: { encoder_teacher: original, max_images: 9"
-    let settings = try ClusterSettings.parse(least + pretrain + " }", file: "/there/cluster.yaml")
-    let distillation = try #require(settings.encoderDistillation)
-    #expect(distillation.teacher.path == "/there/original" && distillation.maxImages == 9)
-    #expect(settings.pretrain.trained == .visionAndProjector && settings.hasPretraining)
-    #expect(problems(adding: pretrain + ", trainable: all }").count == 1)
-    #expect(problems(adding: "  captions: c.json\n" + pretrain + " }").count == 1)
-    #expect(problems(adding: "pretrain: { max_images: 9 }").count == 1)
+    let text = least + "pretrain: { encoder_teacher: original, max_images: 9 }"
+    let keys = ["pretrain.encoder_teacher", "pretrain.max_images"]
+    #expect(problems(text).map(\.key) == keys)
+    #expect(problems(text).allSatisfy { $0.description.contains("comd model convert") })
+    var warnings: [SettingsProblem] = []
+    let saved = try RunSettings.parse(text, file: "/a.yaml", origin: .earlierRun) {
+      warnings.append($0)
+    }
+    #expect(try saved == RunSettings.parse(least, file: "/a.yaml"))
+    #expect(warnings.map(\.key) == keys)
+  }
+
+  @Test("with a task's `agreement` has the goal of labeling, also when it is written again")
+  func goal() throws {
+    func read(_ keys: String) throws -> RunSettings {
+      let text = "models: { teacher: { path: t } }\ndata: { images: i }\ntask: { \(keys) }"
+      return try RunSettings.parse(text, file: "/a.yaml")
+    }
+    #expect(try read("prompt: Why?, target: 0.8").task?.goal == .student)
+    let labeling = try read("prompt: Why?, agreement: 0.8")
+    #expect(labeling.task?.goal == .labeling(agreement: 0.8))
+    #expect(try RunSettings.parse(labeling.redacted, file: "/a.yaml").task == labeling.task)
   }
 
   @Test("that is minimal has the paper's defaults")
   func defaults() throws {
-    let settings = try ClusterSettings.parse(least, file: "/there/cluster.yaml")
+    let settings = try RunSettings.parse(least, file: "/there/cluster.yaml")
     #expect(settings.method.iterations == 4)
     #expect(settings.method.threshold == 0.33)
     #expect(settings.method.rougeLMax == 0.7)
@@ -60,7 +88,7 @@ struct ReadingTests {
 
   @Test("can set every key")
   func everyKey() throws {
-    let settings = try ClusterSettings.parse(
+    let settings = try RunSettings.parse(
       least + """
           captions: /abs/c.json
           max_instructions: 64
@@ -129,8 +157,8 @@ struct ReadingTests {
 
   @Test("has a preset for all differences from the paper")
   func preset() throws {
-    func method(_ keys: String) throws -> ClusterSettings {
-      try ClusterSettings.parse(
+    func method(_ keys: String) throws -> RunSettings {
+      try RunSettings.parse(
         """
         models: { teacher: { path: t }, student: { path: s } }
         data: { instructions: i, images: p }
@@ -147,15 +175,15 @@ struct ReadingTests {
 
   @Test("that `comd init` writes has every key and parses to the defaults")
   func template() throws {
-    let text = ClusterSettings.template(run: "trial")
-    let settings = try ClusterSettings.parse(text, file: "/there/cluster.yaml")
+    let text = RunSettings.template(run: "trial")
+    let settings = try RunSettings.parse(text, file: "/there/cluster.yaml")
     let models = ModelsSettings(
       teacher: .teacher(path: "/there/models/teacher"),
       student: .student(path: "/there/models/student"))
     var data = DataSettings(
       instructions: "/there/data/instructions.json", images: "/there/data/images")
     data.captions = "/there/data/captions.json"
-    #expect(settings == ClusterSettings(run: "trial", models: models, data: data))
+    #expect(settings == RunSettings(run: "trial", models: models, data: data))
 
     // Every known key appears in the text, set or commented out.
     for section in ["", "coordinator", "method", "max_new_tokens", "finetune", "timing"] {
@@ -178,26 +206,26 @@ struct ReadingTests {
   @Test("configures LoRA with r, lora_alpha and target_modules, each with a default")
   func adapters() throws {
     func read(_ lora: String) throws -> LoRAConfig? {
-      try ClusterSettings.parse(least + "finetune: { lora: \(lora) }\n", file: "/c.yaml").finetune
+      try RunSettings.parse(least + "finetune: { lora: \(lora) }\n", file: "/c.yaml").finetune
         .adapters
     }
-    #expect(try ClusterSettings.parse(least, file: "/c.yaml").finetune.adapters == nil)
+    #expect(try RunSettings.parse(least, file: "/c.yaml").finetune.adapters == nil)
     #expect(try read("{}") == LoRAConfig(rank: 16, alpha: 32))
     #expect(try read("{}")?.targets == Set(AdaptedLayer.allCases))
     #expect(
       try read("{ r: 4, lora_alpha: 0.5, target_modules: [down_proj, q_proj] }")
         == LoRAConfig(rank: 4, alpha: 0.5, targets: [.query, .down]))
     // The template's example works once it is uncommented.
-    let text = ClusterSettings.template().replacing("  # lora:", with: "  lora:")
+    let text = RunSettings.template().replacing("  # lora:", with: "  lora:")
       .replacing("  #         target_modules:", with: "          target_modules:")
-    let settings = try ClusterSettings.parse(text, file: "/c.yaml")
+    let settings = try RunSettings.parse(text, file: "/c.yaml")
     #expect(settings.finetune.adapters == LoRAConfig() && settings.pretrain.adapters == nil)
   }
 
   @Test("has paths relative to its folder, not to the working directory")
   func relativePaths() throws {
     let folder = try TemporaryFolder()
-    let settings = try ClusterSettings.load(file: folder.write("cluster.yaml", least))
+    let settings = try RunSettings.load(file: folder.write("cluster.yaml", least))
     #expect(settings.models.teacher.path == folder.path("t"))
     #expect(settings.data.instructions == folder.path("i.json"))
   }

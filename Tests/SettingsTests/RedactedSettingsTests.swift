@@ -1,13 +1,13 @@
-import Domain
+import ComdDomain
 import Foundation
-import Settings
+import ComdSettings
 import TestSupport
 import Testing
 
 @Suite("Redacted settings")
 struct RedactedSettingsTests {
-  private func read(_ text: String) throws -> ClusterSettings {
-    try ClusterSettings.parse(text, file: "/there/cluster.yaml")
+  private func read(_ text: String) throws -> RunSettings {
+    try RunSettings.parse(text, file: "/there/cluster.yaml")
   }
 
   private static let all = """
@@ -38,7 +38,7 @@ struct RedactedSettingsTests {
   func same(text: String) throws {
     var settings =
       text.hasSuffix(".yaml")
-      ? try ClusterSettings.load(file: repository.appending(path: "Examples/\(text)").path)
+      ? try RunSettings.load(file: repository.appending(path: "Examples/\(text)").path)
       : try read(text)
     settings.coordinator = CoordinatorSettings()
     #expect(!settings.redacted.contains("#") || text.contains("#"))

@@ -1,4 +1,4 @@
-import Settings
+import ComdSettings
 import Testing
 
 @Suite("The values of a settings file")

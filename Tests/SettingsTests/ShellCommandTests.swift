@@ -1,5 +1,5 @@
 import Foundation
-import Settings
+import ComdSettings
 import Testing
 
 @Suite("A command with placeholders")

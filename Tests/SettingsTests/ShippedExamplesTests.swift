@@ -1,7 +1,7 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Settings
+import ComdSettings
 import TestSupport
 import Testing
 
@@ -12,7 +12,7 @@ struct ShippedExamplesTests {
     arguments: ["photographs.yaml", "real-small.yaml", "real-text.yaml", "shapes/cluster.yaml"])
   func example(_ name: String) throws {
     let file = repository.appending(path: "Examples/\(name)")
-    let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
+    let settings = try RunSettings.load(file: file.path, inputs: .unchecked)
     let prompts = try settings.loadPrompts()
     let isWorld = settings.run == "shapes"
     // One uses the built-in prompts, and one has no images.
@@ -30,7 +30,7 @@ struct ShippedExamplesTests {
     arguments: ["llama-server.yaml", "transformers.yaml", "vllm-trl.yaml"])
   func engine(_ name: String) throws {
     let file = repository.appending(path: "Examples/engines/\(name)")
-    let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
+    let settings = try RunSettings.load(file: file.path, inputs: .unchecked)
     #expect(settings.engine?.serve?.contains("{model}") == true)
     #expect(settings.isExternal(.teacher))
     #expect(settings.isExternal(.student) == (settings.engine?.train != nil))
@@ -39,7 +39,7 @@ struct ShippedExamplesTests {
   @Test("in the repository's root is what `comd init` writes")
   func template() throws {
     let file = repository.appending(path: "cluster.yaml")
-    let wanted = ClusterSettings.template()
+    let wanted = RunSettings.template()
     #expect(
       try String(contentsOf: file, encoding: .utf8) == wanted,
       "write it anew: comd init --dir NEW, then its cluster.yaml")

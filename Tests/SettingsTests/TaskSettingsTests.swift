@@ -1,7 +1,7 @@
-import Distillation
-import Domain
-import Settings
-import Tasks
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdTasks
 import Testing
 
 @Suite("The settings of a task")
@@ -17,26 +17,26 @@ struct TaskSettingsTests {
 
   @Test("have a default student and hyperparameters, and survive being written and read again")
   func defaults() throws {
-    let settings = try ClusterSettings.parse(text, file: "/first/cluster.yaml")
+    let settings = try RunSettings.parse(text, file: "/first/cluster.yaml")
     #expect(settings.task?.definition.choices?.names == ["yes", "no"])
     #expect(settings.task?.labels == ["/first/labels.csv"] && settings.task?.grouping == .folder)
     #expect(settings.classifier == ClassifierSettings())
-    let free = try ClusterSettings.parse(freeText, file: "/first/cluster.yaml")
+    let free = try RunSettings.parse(freeText, file: "/first/cluster.yaml")
     #expect(free.models.student.hubName?.repository == TaskSettings.defaultStudent)
     #expect(
-      try ClusterSettings.parse(settings.redacted, file: "/other/cluster.yaml").task
+      try RunSettings.parse(settings.redacted, file: "/other/cluster.yaml").task
         == settings.task)
   }
 
   @Test("raise the epochs for a small dataset, unless they are given")
   func epochs() throws {
     func epochs(_ more: String, samples: Int) throws -> Int {
-      let settings = try ClusterSettings.parse(freeText + more, file: "/cluster.yaml")
+      let settings = try RunSettings.parse(freeText + more, file: "/cluster.yaml")
       return settings.finetune.extended(to: settings.minSteps.finetune, samples: samples).epochs
     }
     #expect(try [16, 400, 800, 1_200].map { try epochs("", samples: $0) } == [5, 3, 2, 1])
     #expect(try epochs("finetune: { num_train_epochs: 1 }", samples: 150) == 1)
-    let settings = try ClusterSettings.parse(freeText, file: "/cluster.yaml")
+    let settings = try RunSettings.parse(freeText, file: "/cluster.yaml")
     #expect(
       [127, 128].map { settings.finetune.extended(to: 150, samples: $0).stopsEarly } == [
         false, true,
@@ -50,11 +50,11 @@ struct TaskSettingsTests {
       ("finetune: { trainable: all, early_stopping: false }", false),
     ])
   func lora(more: String, usesLoRA: Bool) throws {
-    let settings = try ClusterSettings.parse(freeText + more, file: "/cluster.yaml")
+    let settings = try RunSettings.parse(freeText + more, file: "/cluster.yaml")
     #expect((settings.finetune.adapters != nil) == usesLoRA)
     #expect((settings.finetune.learningRate > 2e-4) == usesLoRA)
     #expect(
-      try ClusterSettings.parse(settings.redacted, file: "/b.yaml").finetune == settings.finetune)
+      try RunSettings.parse(settings.redacted, file: "/b.yaml").finetune == settings.finetune)
   }
 
   @Test("differ from those of the loop, whose limit may cover a judge")
@@ -64,11 +64,11 @@ struct TaskSettingsTests {
       data: { images: photos, instructions: q.json }
       method: { max_teacher_requests: 1000, preset: paper
       """
-    let settings = try ClusterSettings.parse(loop + " }", file: "/a.yaml")
+    let settings = try RunSettings.parse(loop + " }", file: "/a.yaml")
     #expect(settings.method.paysJudge && settings.scores != .agreement)
-    #expect(try ClusterSettings.parse(settings.redacted, file: "/b.yaml").method == settings.method)
+    #expect(try RunSettings.parse(settings.redacted, file: "/b.yaml").method == settings.method)
     #expect(throws: SettingsError.self) {
-      try ClusterSettings.parse(loop + ", answers: references }", file: "/a.yaml")
+      try RunSettings.parse(loop + ", answers: references }", file: "/a.yaml")
     }
   }
 

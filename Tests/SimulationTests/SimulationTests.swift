@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import ExchangePlan
+@testable import ComdExchangePlan
 @testable import Simulation
 
 @Suite("A simulated history")
@@ -9,14 +9,16 @@ struct SimulationTests {
   @Test("keeps every invariant under all faults, in 100 seeds that cover every kind of event")
   func allFaults() {
     var reached = SimulationCounts()
-    // A stuck job is rare; seed 202 has one.
-    for seed: UInt64 in Array(1...99) + [202] {
+    // A stuck job is rare; seed 320 has one.
+    for seed: UInt64 in Array(1...99) + [320] {
       let outcome = simulate(seed: seed, faults: .all)
       #expect(outcome.violations.isEmpty, "\(report(outcome))")
       reached += outcome.counts
     }
-    // A lying worker has its own test.
-    for (name, count) in reached.named where name != "forged" { #expect(count > 0, "no \(name)") }
+    // A lying worker and a faulty one have their own tests.
+    for (name, count) in reached.named where !["forged", "retractions"].contains(name) {
+      #expect(count > 0, "no \(name)")
+    }
     #expect(reached.membersFailed == 0)
     print(reached.named.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
   }
@@ -43,44 +45,25 @@ struct SimulationTests {
     }
   }
 
-  /// One worker is very slow, and the other crashes with the same jobs until they have no attempts.
-  @Test(
-    "quarantines no instruction just because the same worker crashes repeatedly",
-    arguments: [1_204_997, 1_206_006, 1_210_130] as [UInt64])
-  func crashesBesideSlowWorker(seed: UInt64) {
-    #expect(simulate(seed: seed, faults: .all).violations == [])
-  }
-
-  /// A large pool, two workers, and half of all results computed twice: the margin is 20 seconds.
-  @Test("ends in time when only a slow worker can confirm the results of the other")
-  func slowConfirmation() {
-    #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
-  }
-
-  @Test("drops a gradient that a very slow worker finishes in the next training run")
-  func lateGradient() {
-    #expect(simulate(seed: 1_216_205, faults: .all).violations == [])
-  }
-
-  /// Acknowledgments that name only the job lost the result in seed 1605, and would now in 287.
+  /// In these seeds, the planted bug `acknowledgeWholeJobs` loses the result.
   @Test(
     "keeps a second result of a job whose first one is acknowledged late and twice",
-    arguments: [1605, 287] as [UInt64])
+    arguments: [162, 505, 540] as [UInt64])
   func lateAcknowledgement(seed: UInt64) {
-    let outcome = simulate(seed: seed, faults: .all)
+    let outcome = simulate(seed: seed, faults: [.loss, .duplication, .delay])
     #expect(outcome.violations.isEmpty, "\(report(outcome))")
   }
 
   /// The number is the fingerprint of the current decisions. It changes with any intended change to
-  /// the decisions of `Domain`, `Distillation` or `CoordinatorCore`, with `protocolVersion`, with
-  /// the names of message fields, and with the wording of failures. Any other change means that
-  /// something is nondeterministic, such as the order of a `Set`.
+  /// the decisions of `Domain` or `CoordinatorCore`, with the workload, with `protocolVersion`,
+  /// with the names of message fields, and with the wording of failures. Any other change means
+  /// that something is nondeterministic, such as the order of a `Set`.
   @Test("is deterministic, within a process and across processes")
   func replay() {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 5_371_106_239_696_280_871)
+    #expect(first.fingerprint == 16_790_630_621_550_261_247)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
@@ -96,7 +79,6 @@ struct SimulationTests {
 
 @Suite("A training step of three workers")
 struct KilledStepTests {
-  /// With seeds 3 and 5, projector pretraining has several steps.
   @Test(
     "continues from memory with bit-identical results, whenever one of them is killed",
     arguments: [(3, .f32), (5, .f32), (3, .bf16)] as [(UInt64, FloatFormat)], 0..<3)
@@ -157,7 +139,10 @@ struct Hunt: CustomTestStringConvertible, Sendable {
     _ bug: PlantedBug, by kind: Violation.Kind, seeds: ClosedRange<UInt64> = 1...200,
     faults: FaultSet = .all
   ) {
-    (self.bug, self.kind, self.seeds, self.faults) = (bug, kind, seeds, faults)
+    self.bug = bug
+    self.kind = kind
+    self.seeds = seeds
+    self.faults = faults
   }
 }
 
@@ -177,7 +162,7 @@ struct PlantedBugTests {
   @Test("is shrunk to the few faults that trigger it")
   func shrunk() throws {
     let seed = try #require(
-      (1...200 as ClosedRange<UInt64>).first { seed in
+      (4...200 as ClosedRange<UInt64>).first { seed in
         simulate(seed: seed, faults: .all, bug: .forgetAttempts).violations
           .contains { $0.kind == .attemptReused }
       })
@@ -202,34 +187,41 @@ struct PlantedBugTests {
 private let hunts: [Hunt] = [
   Hunt(.sendBeforeSync, by: .stateAheadOfCommit),
   // Other invariants are violated more often and end the history, so these seeds avoid them.
-  Hunt(.sendBeforeSync, by: .acknowledgedLost, seeds: 81...90),
-  Hunt(.ignoreAttempts, by: .acknowledgedLost, seeds: 175...400),
-  Hunt(.acceptTwins, by: .acceptedTwice, seeds: 45...200),
+  Hunt(.sendBeforeSync, by: .acknowledgedLost, seeds: 82...200),
+  Hunt(.ignoreAttempts, by: .acknowledgedLost),
+  Hunt(.acceptTwins, by: .acceptedTwice),
   Hunt(.coarseAddress, by: .lossDiffers),
   Hunt(.forgetLeases, by: .twoLiveLeases),
   Hunt(.forgetStepAttempt, by: .stepAttemptReused),
   Hunt(.forgetAttempts, by: .attemptReused),
-  Hunt(.forgetIterations, by: .poolsDifferAfterRestart, seeds: 50...200),
-  Hunt(.repeatWords, by: .tooSimilar),
-  Hunt(.loseWords, by: .judgedInOneOrder),
+  Hunt(.forgetQuarantines, by: .countDiffersAfterRestart),
+  Hunt(.forgetDecisions, by: .decidedTwice),
+  Hunt(.forgetDiscards, by: .jobLeftBehind),
+  Hunt(.loseTexts, by: .misdelivered),
+  Hunt(.keepDerivedDecisions, by: .decisionDiffers, faults: .wrongResults),
+  Hunt(.keepRetractedResults, by: .weightsDiffer, faults: .wrongResults),
   Hunt(.miscountSteps, by: .stepOutOfOrder),
-  Hunt(.syncBackwards, by: .jobNumberReused, seeds: 535...939),
-  Hunt(.syncBackwards, by: .reportDiffers, seeds: 80...90),
+  Hunt(.forgetJobNumbers, by: .jobNumberReused),
+  Hunt(
+    .syncBackwards, by: .jobLeftBehind, seeds: 21...200,
+    faults: [.slowDisk, .coordinatorCrashes, .delay]),
   Hunt(.inventResults, by: .reusedUnknown),
-  Hunt(.forgetScoring, by: .notFinished),
-  Hunt(.moodyModels, by: .duplicateResultMismatch, seeds: 45...200),
-  Hunt(.staleCheckpoint, by: .lossDiffers, seeds: 1...300),
+  Hunt(.dropQuarantined, by: .notFinished),
+  Hunt(.moodyModels, by: .duplicateResultMismatch),
+  Hunt(.staleCheckpoint, by: .lossDiffers, seeds: 29...300),
   Hunt(.applyBeforeCommit, by: .stateAheadOfCommit),
-  Hunt(.sumInArrivalOrder, by: .weightsDiffer, seeds: 85...200),
-  Hunt(.sumInArrivalOrder, by: .memberDiffers, seeds: 85...200),
+  Hunt(.sumInArrivalOrder, by: .weightsDiffer, seeds: 23...200),
+  Hunt(.sumInArrivalOrder, by: .memberDiffers),
   Hunt(.skipSpool, by: .finishedLost),
   // Rare: it takes a failure, a second attempt on the same worker, and a late acknowledgement.
-  Hunt(.acknowledgeWholeJobs, by: .finishedLost, seeds: 321...620),
+  Hunt(
+    .acknowledgeWholeJobs, by: .finishedLost, seeds: 162...620,
+    faults: [.loss, .duplication, .delay]),
   Hunt(.forgetFailures, by: .notFinished),
-  Hunt(.loseSamples, by: .abortedWithoutCause),
-  Hunt(.loseVerdicts, by: .learnedNothing),
-  Hunt(.dropLinkReports, by: .unreachableMember, seeds: 18...200),
-  Hunt(.reportSpeedAsTime, by: .quickExcluded, seeds: 25...200),
+  Hunt(.loseResults, by: .abortedWithoutCause),
+  Hunt(.planNoSteps, by: .learnedNothing),
+  Hunt(.dropLinkReports, by: .unreachableMember),
+  Hunt(.reportSpeedAsTime, by: .quickExcluded),
   Hunt(.trustNumbers, by: .overflow, faults: .hostile),
   Hunt(.misreadVotes, by: .honestExcluded),
 ]

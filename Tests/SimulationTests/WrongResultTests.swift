@@ -1,4 +1,4 @@
-import CoordinatorCore
+import ComdCoordinatorCore
 import Testing
 
 @testable import Simulation
@@ -8,14 +8,30 @@ struct WrongResultTests {
   @Test("is identified when every result is verified, and does not change the student")
   func allConfirmed() {
     var named = 0
+    var retractions = 0
     let seeds: ClosedRange<UInt64> = 1...100
     for seed in seeds {
       let outcome = simulate(seed: seed, faults: .wrongResults)
       #expect(outcome.violations.isEmpty, "\(outcome.violations) \(outcome.replayCommand)")
       named += outcome.counts.faultyWorkers
+      retractions += outcome.counts.retractions
     }
     // In a few small runs, it corrupts no result.
     #expect((90...100).contains(named))
+    #expect(retractions >= 20)
+  }
+
+  /// With odd seeds, results are accepted without a second worker, and so have to be retracted.
+  @Test(
+    "does not change the student either if the coordinator crashes before or after a retraction")
+  func withCrashes() {
+    var retractions = 0
+    for seed: UInt64 in stride(from: 1, to: 60, by: 2) {
+      let outcome = simulate(seed: seed, faults: [.wrongResults, .coordinatorCrashes, .slowDisk])
+      #expect(outcome.violations == [], "seed \(seed)")
+      retractions += outcome.counts.retractions
+    }
+    #expect(retractions >= 10)
   }
 
   /// The worker corrupts 2 % of its results, and 1 % of all results are verified.
@@ -24,7 +40,7 @@ struct WrongResultTests {
     var found: [Int] = []
     for seed: UInt64 in 1...40 {
       var trial = DecisionTrial(
-        workers: 4, instructions: 100_000, verification: Verification(share: 0.01, seed: seed),
+        workers: 4, jobs: 400_000, verification: Verification(share: 0.01, seed: seed),
         wrongShare: 0.02)
       trial.begin()
       while trial.resultsUntilFound == nil, !trial.isOver { trial.beat() }
@@ -40,7 +56,7 @@ struct WrongResultTests {
     var done: [Int] = []
     for share in [0, 0.01] {
       var trial = DecisionTrial(
-        workers: 4, instructions: 5_000, verification: Verification(share: share, seed: 1))
+        workers: 4, jobs: 20_000, verification: Verification(share: share, seed: 1))
       trial.begin()
       while !trial.isOver { trial.beat() }
       done.append(trial.done)

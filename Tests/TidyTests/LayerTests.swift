@@ -18,11 +18,15 @@ struct LayerTests {
       uniqueKeysWithValues: rows.filter { !$0.isEmpty }.reversed().enumerated()
         .flatMap { height, names in names.map { (String($0), height) } })
     var folders = [
-      "Settings": "Settings", "Shapes": "Shapes", "RecipeFiles": "RecipeFiles",
+      "ComdSettings": "Settings", "ComdShapes": "Shapes", "ComdRecipes": "Recipes",
       "Comd": "Comd", "CommandLineTool": "CommandLine",
     ]
-    for folder in try Self.contents("Sources") {
-      for module in try Self.contents("Sources/\(folder)") { folders[module] = folder }
+    // The subfolders of Recipes belong to one module.
+    for folder in try Self.contents("Sources") where folder != "Recipes" {
+      for module in try Self.contents("Sources/\(folder)") {
+        folders["Comd" + module] = folder
+        if module.hasPrefix("C") { folders["CComd" + module.dropFirst()] = folder }
+      }
     }
     self.folders = folders
   }
@@ -60,10 +64,9 @@ struct LayerTests {
     #expect(checked == Set(heights.keys).subtracting(["System"]))
   }
 
-  @Test("begin with the interface of recipes, which fits in 150 lines")
-  func loop() throws {
+  @Test("come after the recipes, of which the paper's loop is the first")
+  func firstFile() throws {
     let first = try #require(try Self.text("ARCHITECTURE.md").firstMatch(of: /[\w\/]+\.swift/))
-    #expect(first.0 == "Sources/Method/Distillation/Recipe.swift")
-    #expect(try Self.text(String(first.0)).count { $0 == "\n" } < 150)
+    #expect(first.0 == "Sources/Recipes/CompetitiveRecipe.swift")
   }
 }

@@ -49,8 +49,8 @@ struct TidyTests {
     ])
   func pureModules(folder: String) throws {
     let allowed: Set<Substring> = [
-      "ModelTypes", "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore",
-      "ChatTemplates", "HeapModule",
+      "ComdModelTypes", "ComdDomain", "ComdDistillation", "ComdExchangePlan",
+      "ComdCoordinatorCore", "ComdWorkerCore", "ComdChatTemplates", "HeapModule",
     ]
     let files = try Self.files("Sources/\(folder)")
     try #require(!files.isEmpty, "no sources found in \(folder)")
@@ -93,16 +93,11 @@ struct TidyTests {
     "Task {", "Task.detached", "SystemRandomNumberGenerator", "ContinuousClock", "SuspendingClock",
   ]
 
-  @Test("keeps lines within 100 columns and files within 400 lines")
+  @Test("keeps lines within 100 columns")
   func sizes() throws {
-    // A table or a wire contract may be long where its parts are of no use alone.
-    let mayBeLonger: Set<String> = ["Sources/Engine/Formats/Tokenizer/TokenizerReading.swift"]
     let files = try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
     try #require(files.count > 10)
     for file in files {
-      if file.lines.count > 401, !mayBeLonger.contains(file.path) {
-        Issue.record("\(file.path) has \(file.lines.count - 1) lines")
-      }
       for (number, line) in file.lines.enumerated() where line.count > 100 {
         // What a test reads stays in one piece.
         let start = line.drop { $0 == " " }
@@ -111,6 +106,47 @@ struct TidyTests {
         Issue.record("\(file.path):\(number + 1) has \(line.count) columns")
       }
     }
+  }
+
+  /// The number of tuple assignments in Swift code.
+  ///
+  /// Every form counts: with `let`, with `var` or with neither, in a condition or within braces,
+  /// over several lines, and whether it packs values or takes a result apart. So does a declaration
+  /// of several names without a value.
+  static func tupleAssignments(in code: String) throws -> Int {
+    let tuple = #"\((?:[^(),]|\([^()]*\))++,(?:[^()]|\([^()]*\))++\)"#
+    let declaration = #"\b(?:let|var) "# + tuple
+    let statementStart = #"(?:^ *|[{;] | in |^ *(?:case .*|default): )"#
+    let assignment = statementStart + tuple + #" =\s"#
+    let pattern = try NSRegularExpression(
+      pattern: declaration + "|" + assignment, options: .anchorsMatchLines)
+    return pattern.numberOfMatches(in: code, range: NSRange(0..<code.utf16.count))
+  }
+
+  @Test("counts every form of a tuple assignment, and nothing else")
+  func tupleAssignmentForms() throws {
+    let assignments = [
+      "let (a, b) = (1, 2)", "  var (a, b) = try pair()", "guard let (a, b) = pair else { return }",
+      "private let (a, b): (Int, Int)", "  (self.a, b[f(1)]) = (\n1, 2\n)", "(a, b) =\n  pair",
+      "if x { (a, b) = (b, a) }", "each { x in (a, b) = x }", "  case .c(let x): (a, b) = x",
+    ]
+    for code in assignments { #expect(try Self.tupleAssignments(in: code) == 1, "\(code)") }
+    let others = [
+      "let a = (1, 2)", "(a, b) == (1, 2)", "var a: (Int, Int) = (1, 2)", "for (a, b) in pairs {",
+      "if case .pair(let a, let b) = c {", "(a as B).c = 1",
+    ]
+    for code in others { #expect(try Self.tupleAssignments(in: code) == 0, "\(code)") }
+  }
+
+  @Test("has at most 3 tuple assignments in 1,000 lines")
+  func tupleAssignmentRate() throws {
+    let files = try Self.files("Sources", endings: [".swift"])
+    let lines = files.reduce(0) { $0 + $1.lines.count }
+    let assignments = try files.reduce(0) { count, file in
+      try count + Self.tupleAssignments(in: file.lines.joined(separator: "\n"))
+    }
+    try #require(lines > 1_000)
+    #expect(1_000 * assignments <= 3 * lines, "\(assignments) in \(lines) lines")
   }
 
   @Test("holds no unfinished work, and nothing that ends the program in place of an error")

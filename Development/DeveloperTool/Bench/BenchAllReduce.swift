@@ -2,11 +2,11 @@ import ArgumentParser
 import Comd
 import CommandLineTool
 import Foundation
-import Kernels
+import ComdKernels
 import Measurements
-import ModelTypes
-import Transport
-import WorkerRuntime
+import ComdModelTypes
+import ComdTransport
+import ComdWorkerRuntime
 
 struct BenchAllReduce: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

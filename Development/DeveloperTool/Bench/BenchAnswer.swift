@@ -1,15 +1,15 @@
 import ArgumentParser
-import BlobStore
-import ChatTemplates
+import ComdBlobStore
+import ComdChatTemplates
 import Comd
 import CommandLineTool
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import PromptEncoding
-import Transformer
+import ComdPromptEncoding
+import ComdTransformer
 
 struct BenchAnswer: ParsableCommand {
   static let configuration = CommandConfiguration(

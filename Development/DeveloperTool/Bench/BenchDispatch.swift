@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import Measurements
-import Transport
+import ComdTransport
 
 struct BenchDispatch: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -28,8 +28,6 @@ struct BenchDispatch: AsyncParsableCommand {
   var workers = 8
   @Option(help: "Jobs completed per second by all workers together (default: as many as possible).")
   var rate: Int?
-  @Flag(help: "Do not record the journal of decisions that a run records.")
-  var withoutJournal = false
   @Option(help: "Status requests per second during the measurement; a dashboard makes one.")
   var statuses = 0
   @Option(help: .hidden)
@@ -96,7 +94,7 @@ struct BenchDispatch: AsyncParsableCommand {
     try await withBenchFolder { folder in
       let trial = DispatchTrial(
         jobs: jobs, workers: workerNames(workers), folder: folder,
-        journalBytesMax: withoutJournal ? nil : 4 << 30, statusesPerSecond: statuses,
+        statusesPerSecond: statuses,
         log: makeQuietLogger("dispatch"))
       let members = BenchMembers()
       defer { members.end() }

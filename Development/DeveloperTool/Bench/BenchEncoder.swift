@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
-import ModelTypes
-import Transformer
+import ComdKernels
+import ComdModelTypes
+import ComdTransformer
 
 struct BenchEncoder: ParsableCommand {
   static let configuration = CommandConfiguration(

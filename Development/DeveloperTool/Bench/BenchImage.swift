@@ -1,7 +1,7 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
+import ComdFormats
 import Foundation
 
 struct BenchImage: ParsableCommand {

@@ -1,12 +1,12 @@
-import ChatTemplates
+import ComdChatTemplates
 import CommandLineTool
 import ArgumentParser
-import Distillation
-import Domain
-import Formats
-import Kernels
+import ComdDistillation
+import ComdDomain
+import ComdFormats
+import ComdKernels
 import ModelTools
-import Transformer
+import ComdTransformer
 
 struct BenchJudge: ParsableCommand {
   static let configuration = CommandConfiguration(

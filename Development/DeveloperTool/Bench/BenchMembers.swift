@@ -1,9 +1,9 @@
 import Comd
 import CommandLineTool
-import Executors
+import ComdExecutors
 import Foundation
-import Locks
-import Settings
+import ComdLocks
+import ComdSettings
 
 /// The worker processes of a measurement: this program, started once for each member.
 final class BenchMembers: Sendable {

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 import Measurements
-import Transport
+import ComdTransport
 
 struct BenchRestart: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 import ArgumentParser
 import CommandLineTool
-import Formats
-import Transformer
+import ComdFormats
+import ComdTransformer
 
 /// Model shapes for measurements without model files: the weights are random.
 enum BenchShape: String, CaseIterable, ExpressibleByArgument {

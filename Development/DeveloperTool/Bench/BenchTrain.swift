@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import ModelTypes
-import Transformer
+import ComdModelTypes
+import ComdTransformer
 
 struct BenchTrain: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import Transformer
+import ComdTransformer
 
 struct BenchVision: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 import Comd
 import CommandLineTool
-import Domain
+import ComdDomain
 import Foundation
-import Transport
-import WireFormat
+import ComdTransport
+import ComdWireFormat
 
 /// A no-op worker that answers every job until the coordinator exits.
 actor BenchWorker {

@@ -2,8 +2,8 @@ import ArgumentParser
 import Comd
 import CommandLineTool
 import Foundation
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 
 struct BenchOptions: ParsableArguments {
   @OptionGroup var computing: ComputeOptions

@@ -1,15 +1,15 @@
 import ArgumentParser
-import ChatTemplates
+import ComdChatTemplates
 import Comd
 import CommandLineTool
-import Datasets
-import Distillation
-import Domain
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Kernels
+import ComdKernels
 import Measurements
 import ModelTools
-import Transformer
+import ComdTransformer
 
 struct ParityGradients: ParsableCommand {
   enum Trained: String, CaseIterable, ExpressibleByArgument {

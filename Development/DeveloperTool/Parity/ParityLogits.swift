@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import Measurements
 import ModelTools
-import Transformer
+import ComdTransformer
 
 struct ParityLogits: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,13 +1,13 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Executors
-import Formats
+import ComdExecutors
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import Measurements
-import ModelTypes
-import Transformer
+import ComdModelTypes
+import ComdTransformer
 
 struct ParityPrecision: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Formats
+import ComdFormats
 import Measurements
-import Transformer
+import ComdTransformer
 
 struct ParityTokens: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,13 +1,13 @@
 import ArgumentParser
-import BlobStore
+import ComdBlobStore
 import Comd
 import CommandLineTool
-import Domain
+import ComdDomain
 import Measurements
-import Store
-import Transformer
-import WireFormat
-import WorkerRuntime
+import ComdStore
+import ComdTransformer
+import ComdWireFormat
+import ComdWorkerRuntime
 
 struct ParityTraining: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,5 +1,5 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 
 /// The traffic per step, and the shards that move when a member is lost or joins. Each value is the
 /// maximum over all members.

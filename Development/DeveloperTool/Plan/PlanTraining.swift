@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import ExchangePlan
-import ModelTypes
-import Transformer
+import ComdExchangePlan
+import ComdModelTypes
+import ComdTransformer
 
 struct PlanTraining: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -89,7 +89,8 @@ struct PlanTraining: ParsableCommand {
     var fatalPairs: Double
 
     init(_ cost: ExchangeCost, gigabits: Double) {
-      (parameters, workers) = (cost.parameters, cost.members)
+      parameters = cost.parameters
+      workers = cost.members
       ranks = cost.ranksMax
       weightBytes = cost.memory.weights
       gradientBytes = cost.memory.gradients
@@ -99,8 +100,10 @@ struct PlanTraining: ParsableCommand {
       sentBytes = cost.sentBytes
       trafficExcess = cost.excess
       sendingSeconds = seconds(cost.sentBytes, gigabits: gigabits)
-      (lossMovedBytes, lossSteps) = (cost.loss?.bytes, cost.loss?.steps)
-      (joinMovedBytes, joinSteps) = (cost.join.bytes, cost.join.steps)
+      lossMovedBytes = cost.loss?.bytes
+      lossSteps = cost.loss?.steps
+      joinMovedBytes = cost.join.bytes
+      joinSteps = cost.join.steps
       fatalPairs = cost.fatalPairs
     }
   }

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
 import CommandLineTool
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 import Foundation
 import Simulation
 
@@ -45,7 +45,9 @@ struct Simulate: AsyncParsableCommand {
     guard let faultSet = FaultSet(names: faults) else { return }
     let bug = planted.flatMap { PlantedBug(rawValue: $0) }
     tellSeedOfTrap()
-    let (range, threads, alone) = (seeds.seeds, threads, seeds.seeds.count == 1)
+    let range = seeds.seeds
+    let threads = threads
+    let alone = seeds.seeds.count == 1
     let total = try await untilStopped { [self] in
       var total = Total()
       let progress = CommandLineTool.terminal.progress(

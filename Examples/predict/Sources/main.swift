@@ -2,7 +2,7 @@
 import Comd
 
 let arguments = CommandLine.arguments.dropFirst()
-let student = try Student.load(arguments.first ?? "runs/first/student")
+let student = try await Student.load(arguments.first ?? "runs/first/student")
 for path in arguments.dropFirst() {
   let prediction = try await student.predict(imageAt: path)
   print(path, prediction.answer, prediction.confidence ?? 0)

@@ -1,10 +1,10 @@
-import ChatTemplates
-@testable import HTTPClient
-import Domain
+import ComdChatTemplates
+@testable import ComdHTTPClient
+import ComdDomain
 import Foundation
 
-@testable import ChatServer
-@testable import Endpoints
+@testable import ComdChatServer
+@testable import ComdEndpoints
 
 /// Any input parses as an OpenAI-compatible chat request or yields a `ChatProblem`. The same bytes
 /// are also parsed as a server's reply to each kind of request.

@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// Any input is a GGUF file with all the contents that it declares, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")

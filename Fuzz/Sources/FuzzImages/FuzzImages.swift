@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// Any input decodes as an image into pixel values and can be exported, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")

@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// Any input is a safetensors file whose tensors can all be read, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")

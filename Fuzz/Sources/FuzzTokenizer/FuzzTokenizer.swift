@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// Any input is a tokenizer that can encode, decode and save, or yields a `FormatError`. The same
 /// bytes are also parsed as a model config and a preprocessor config.

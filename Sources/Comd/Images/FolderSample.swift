@@ -1,9 +1,9 @@
-import Datasets
-import Executors
-import Formats
+import ComdDatasets
+import ComdExecutors
+import ComdFormats
 import Foundation
-import RecipeFiles
-import Tasks
+import ComdRecipes
+import ComdTasks
 
 /// A few images of a folder, which are looked at before any model is asked about them.
 ///

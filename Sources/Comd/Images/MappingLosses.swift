@@ -1,6 +1,6 @@
-import Formats
-import RecipeFiles
-import Tasks
+import ComdFormats
+import ComdRecipes
+import ComdTasks
 
 /// Counts the images that a task's pixel mapping does not suit.
 struct MappingLosses {

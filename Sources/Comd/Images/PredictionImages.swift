@@ -1,6 +1,6 @@
-import Formats
+import ComdFormats
 import Foundation
-import Tasks
+import ComdTasks
 
 extension PredictionPlan.Request {
   /// How the images are read: as in the earlier calls for the same output, or else as in the

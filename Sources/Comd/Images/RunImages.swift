@@ -1,15 +1,15 @@
-import CoordinatorRuntime
-import Domain
-import Formats
-import Settings
-import Store
-import Tasks
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdFormats
+import ComdSettings
+import ComdStore
+import ComdTasks
 
 // How a run reads its images. The mapping becomes a part of each model: of a local one's image
 // processor, and of an endpoint's settings. Workers therefore get it with the model, and it is in
 // the address of every stored answer and feature vector.
 
-extension ClusterSettings {
+extension RunSettings {
   /// Chooses the task's pixel mapping, or keeps it if the run has started, and checks that the
   /// images show something.
   ///
@@ -18,7 +18,7 @@ extension ClusterSettings {
   mutating func inspectImages(in store: RunStore, after earlier: String?, _ reporter: Reporter)
     throws
   {
-    let isNew = try store.phase() == .preparing
+    let isNew = try !store.hasStarted()
     guard let task else {
       if isNew { warnOfUnsuitableImages(reporter) }
       return
@@ -61,7 +61,7 @@ extension ClusterSettings {
   private func choosePixelMapping(
     for task: TaskSettings, on sample: FolderSample, after earlier: String?, _ reporter: Reporter
   ) throws -> PixelMapping {
-    let ofEarlierRun = try earlier.map { try RunStore(reading: $0).pixelMapping() }
+    let ofEarlierRun = try earlier.map { try RunStore(reusing: $0).pixelMapping() }
     let ofStudent = try? TaskCard.read(inModel: models.student.path)?.card.pixelMapping
     let inherited = [ofEarlierRun, ofStudent].compactMap(\.self).first { $0 != .standard }
     let profiles = sample.profiles()

@@ -1,10 +1,10 @@
-import BlobStore
-import CoordinatorRuntime
-import Domain
-import Tasks
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdTasks
 
-/// Puts the questions of a `FolderCertification` to the teacher, and stores each reply as soon as
-/// it arrives.
+/// Puts the questions of a `FolderCertification` to the teacher, and records each image as soon
+/// as its reply arrives.
 struct CertifyingTeacher: Sendable {
   /// A longer round is asked in parts, so that the progress is reported meanwhile.
   private static let partSize = 500
@@ -13,19 +13,43 @@ struct CertifyingTeacher: Sendable {
   /// The folder of images.
   let images: String
   let lines: StudentLines
-  let file: TeacherReplyFile
+  let asked: AskedImages
   let reporter: Reporter
+
+  /// Continues a certification until it needs no more answers, and reports the progress.
+  ///
+  /// - Parameter save: see `FolderCertification.certify`.
+  func complete(_ paused: FolderCertification, save: (CertificationHistory) throws -> Void)
+    async throws -> FolderCertification
+  {
+    let progress = reporter.progress("certifying", unit: "requests", total: nil)
+    var certification = paused
+    var sent = 0
+    try await certification.certify(
+      ask: { questions in
+        let before = sent
+        let total = before + questions.forecast
+        progress.update(before, of: total)
+        return try await replies(to: questions) { done in
+          sent = before + done
+          progress.update(sent, of: total)
+        }
+      }, save: save)
+    progress.update(sent, of: sent, isFinal: true)
+    return certification
+  }
 
   /// See `FolderCertification.Ask`.
   ///
   /// - Parameter onProgress: receives the number of the questions that are done.
-  func replies(to questions: FolderCertification.Questions, onProgress: (Int) -> Void) async throws
+  private func replies(to questions: FolderCertification.Questions, onProgress: (Int) -> Void)
+    async throws
     -> [TeacherReply?]
   {
     var replies: [TeacherReply?] = []
     while replies.count < questions.images.count, !replies.contains(nil) {
       let part = Array(questions.images[replies.count...].prefix(Self.partSize))
-      replies += try await Reporter { _ in }.map(part, "", unit: "") { index in
+      replies += try await mapConcurrently(part) { index in
         try await reply(about: lines[index], repetition: questions.repetition)
       }
       onProgress(replies.count { $0 != nil })
@@ -39,20 +63,21 @@ struct CertifyingTeacher: Sendable {
     guard let image = try? InputImage(file: path), image.digest.abbreviated == line.digest else {
       throw ComdError.failed("\(path) was changed or removed meanwhile; rerun the command")
     }
-    var reply = TeacherReply.unanswered
     do {
-      var (answer, result) = try await model.attempt(image)
-      if answer == nil, repetition > 0 {
-        (answer, result) = try await model.attempt(image, repetition: repetition)
+      var attempt = try await model.attempt(image)
+      // The ledger has kept the invalid reply, so a second attempt needs another request.
+      if attempt.answer == nil, repetition > 0 {
+        attempt = try await model.attempt(image, repetition: repetition)
       }
-      guard let answer else { throw ComdError(invalid: result, about: image) }
-      reply = .answer(answer.text, isTruncated: answer.isTruncated)
+      let answer = try attempt.validAnswer(about: image)
+      try asked.addAnswered(line, in: attempt)
+      return TeacherReply(answer)
     } catch ComdError.unanswered(let problem) {
       reporter.warning("the teacher gave no answer about \(problem)")
+      try asked.addUnanswered(line)
+      return .unanswered
     } catch Budget.End.spent, Budget.End.requests {
       return nil
     }
-    try file.append(reply, about: line)
-    return reply
   }
 }

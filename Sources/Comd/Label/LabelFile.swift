@@ -1,9 +1,9 @@
-import BlobStore
-import Domain
-import Executors
+import ComdBlobStore
+import ComdDomain
+import ComdExecutors
 import Foundation
-import JSON
-import RecipeFiles
+import ComdJSON
+import ComdRecipes
 
 /// The output of `comd label`, as JSON Lines or CSV. It is replaced as a whole, and only if comd
 /// has written it: `PATH.settings` has its SHA-256.
@@ -80,7 +80,8 @@ struct LabelFile: Sendable {
     let settings = FileManager.default.contents(atPath: path + ".settings")
       .flatMap { try? JSONDecoder().decode([String: String].self, from: $0) }
     let digest = try Digest(ofFile: path).hex
-    guard settings?[Self.digestsKey]?.contains(digest) == true else {
+    let written = settings?[Self.digestsKey]?.split(separator: " ") ?? []
+    guard written.contains(where: { $0 == digest }) else {
       throw ComdError.invalidInput(
         "--out: \(path) has been edited, or is not from `comd label`; move it, or name another file"
       )

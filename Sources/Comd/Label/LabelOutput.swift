@@ -1,5 +1,5 @@
-import JSON
-import Tasks
+import ComdJSON
+import ComdTasks
 
 /// Turns a finished `FolderCertification` into the lines of the output, and counts them.
 struct LabelOutput {

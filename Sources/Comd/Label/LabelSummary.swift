@@ -1,39 +1,50 @@
 import Foundation
-import Locations
-package import Tasks
+import ComdLocations
+public import ComdTasks
 
-/// What `comd label` has written, what is guaranteed about it, and what it has cost.
-package struct LabelSummary: Codable, Sendable {
-  package struct Class: Codable, Sendable {
-    /// The images with this answer, and those of them whose answer is the student's.
-    var images = 0
-    var fromStudent = 0
-    /// The images of the random sample for which the student gave this answer, and the teacher too.
-    var checked = 0
-    var agreed = 0
+/// What labeling has written, what is guaranteed about it, and what it has cost.
+public struct LabelSummary: Codable, Sendable {
+  /// The counts for one answer.
+  public struct Class: Codable, Sendable {
+    /// The images with this answer.
+    public var images = 0
+    /// Those of them whose answer is the student's.
+    public var fromStudent = 0
+    /// The images of the random sample for which the student gave this answer.
+    public var checked = 0
+    /// Those of them for which the teacher gave it, too.
+    public var agreed = 0
   }
 
   /// Of the earlier ones, the text has only those that miss their targets.
   private static let latestCertificates = 10
+  /// The text's table has the most frequent classes.
+  private static let classRowsMax = 40
 
   /// One for the images of the first call, and one for those that each later call found new.
-  package var certificates: [Certificate]
-  /// The images by who has answered them.
-  var sources: [String: Int] = [:]
-  /// The images by each `LabelFile.Mark` of their line.
-  var marks: [String: Int] = [:]
+  public var certificates: [Certificate]
+  /// The number of images by who has answered them: `student`, `teacher` or `human`.
+  public var sources: [String: Int] = [:]
+  /// The number of images by each mark of their line: `truncated`, `unanswered` or `rejected`.
+  public var marks: [String: Int] = [:]
   /// The files that have no line.
-  var skipped: SkippedFiles
+  public var skipped: SkippedFiles
   /// By choice, or by `field: value`.
-  var classes: [String: Class] = [:]
-  /// All that an endpoint was sent, with probes and retries, and what that cost.
-  var requests: Int?
-  var cost: Double?
+  public var classes: [String: Class] = [:]
+  /// The requests of all calls, with checks and retries; nil for a local teacher.
+  public var requests: Int?
+  /// The cost of those requests; nil if the teacher has no price.
+  public var cost: Double?
   /// The estimated cost of sending every image to the teacher.
-  var costOfAll: Double?
-  var student: String
+  public var costOfAll: Double?
+  /// The student's folder, for `Student.load`.
+  public var student: String
 
-  var images: Int { sources.values.reduce(0, +) }
+  /// The number of images in the output.
+  public var images: Int { sources.values.reduce(0, +) }
+
+  /// Whether every certificate reaches its targets.
+  public var isCertified: Bool { certificates.allSatisfy(\.isMet) }
 
   /// Sentences about the lines that are marked, and the files that have none.
   private var caveats: [String] {
@@ -62,73 +73,91 @@ package struct LabelSummary: Codable, Sendable {
   }
 
   package func text(out: String) -> String {
-    let counts = ["student", "teacher", "human"].compactMap { source in
-      sources[source].map {
-        "\(grouped($0)) " + (source == "human" ? "from your labels" : "from the \(source)")
-      }
-    }
-    var lines = [
-      "\(out) has answers for \(grouped(images)) images: \(counts.joined(separator: ", "))."
-    ]
+    var lines = ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."]
     lines += caveats
-    let shown = certificates.enumerated().filter { index, certificate in
-      !certificate.isMet || index >= certificates.count - Self.latestCertificates
-    }
-    if shown.count < certificates.count {
-      lines.append("\(certificates.count - shown.count) earlier certificates reach their targets.")
-    }
-    for (index, certificate) in shown {
-      let which = certificates.count == 1 ? "" : index == 0 ? "first " : "added "
-      lines.append(certificate.sentence(about: "the \(grouped(certificate.images)) \(which)images"))
-    }
-    if let requests {
-      let money = cost.map { String(format: ", which cost %.2f", $0) } ?? ""
-      let all = costOfAll.map { String(format: ", and cost about %.2f", $0) } ?? ""
-      lines.append(
-        "The teacher got \(grouped(requests)) requests\(money). Asking about every image would "
-          + "take \(grouped(images))\(all)."
-      )
-    }
-    let rows = classes.sorted { ($1.value.images, $0.key) < ($0.value.images, $1.key) }.prefix(40)
-      .map { name, own in
-        [
-          shortened(name), grouped(own.images), grouped(own.fromStudent),
-          own.checked == 0 ? "–" : "\(own.agreed) of \(own.checked)",
-        ]
-      }
-    if !rows.isEmpty {
-      lines += [
-        "",
-        textTable(["answer", "images", "from the student", "agreed in the random sample"], rows),
-      ]
+    lines += certificateSentences
+    if let costSentence { lines.append(costSentence) }
+    if !classes.isEmpty {
+      lines += ["", classTable]
       lines.append("A certificate is for all classes together, not for each one: see --recall.")
     }
     let folder = (student as NSString).deletingLastPathComponent
-    return
-      (lines + [
-        "", "student: \(student)",
-        "to see who is right where they disagree: comd review \(shellWord(folder))",
-      ]).joined(separator: "\n")
+    lines += ["", "student: \(student)"]
+    lines.append("to see who is right where they disagree: comd review \(shellWord(folder))")
+    return lines.joined(separator: "\n")
+  }
+
+  private var sourcesText: String {
+    let origins: KeyValuePairs<LabelFile.Source, String> = [
+      .student: "the student", .teacher: "the teacher", .human: "your labels",
+    ]
+    let counts = origins.compactMap { source, origin in
+      sources[source.rawValue].map { "\(grouped($0)) from \(origin)" }
+    }
+    return counts.joined(separator: ", ")
+  }
+
+  private var certificateSentences: [String] {
+    let firstOfLatest = certificates.count - Self.latestCertificates
+    let shown = certificates.enumerated().filter { index, certificate in
+      !certificate.isMet || index >= firstOfLatest
+    }
+    var sentences: [String] = []
+    let omitted = certificates.count - shown.count
+    if omitted > 0 { sentences.append("\(omitted) earlier certificates reach their targets.") }
+    for (index, certificate) in shown {
+      let batch = index == 0 ? "first images" : "added images"
+      let noun = certificates.count == 1 ? "images" : batch
+      sentences.append(certificate.sentence(about: "the \(grouped(certificate.images)) \(noun)"))
+    }
+    return sentences
+  }
+
+  private var costSentence: String? {
+    guard let requests else { return nil }
+    let spent = cost.map { String(format: ", which cost %.2f", $0) } ?? ""
+    let forAll = costOfAll.map { String(format: ", and cost about %.2f", $0) } ?? ""
+    return "The teacher got \(grouped(requests)) requests\(spent). Asking about every image would "
+      + "take \(grouped(images))\(forAll)."
+  }
+
+  private var classTable: String {
+    let mostFrequentFirst = classes.sorted { first, second in
+      if first.value.images == second.value.images { return first.key < second.key }
+      return first.value.images > second.value.images
+    }
+    let rows = mostFrequentFirst.prefix(Self.classRowsMax).map { name, counts in
+      let agreed = counts.checked == 0 ? "–" : "\(counts.agreed) of \(counts.checked)"
+      return [shortened(name), grouped(counts.images), grouped(counts.fromStudent), agreed]
+    }
+    return textTable(["answer", "images", "from the student", "agreed in the random sample"], rows)
   }
 }
 
 extension Certificate {
   fileprivate func sentence(about images: String) -> String {
-    // A guarantee is rounded down.
-    func least(_ share: Double) -> String { percent((share * 1_000 + 1e-6).rounded(.down) / 1_000) }
-    let recalls = recall.sorted(by: <).map { ", and the recall of \($0) is at least \(least($1))" }
+    /// A guarantee is rounded down. The tolerance keeps 0.95 from becoming 94.9 %.
+    func least(_ share: Double) -> String {
+      let thousandths = (share * 1_000 + 1e-6).rounded(.down)
+      return percent(thousandths / 1_000)
+    }
+    let confidence = Int(100 * (1 - Self.risk))
     var text =
-      "At \(Int(100 * (1 - Self.risk))) % confidence, the teacher agrees on at least "
-      + "\(least(agreement)) of \(images)"
-      + recalls.joined()
-      + (drawn == 0 ? ", by its own answers alone." : " (random sample: \(grouped(drawn))).")
+      "At \(confidence) % confidence, the teacher agrees on at least \(least(agreement)) of "
+      + images
+    for (name, share) in recall.sorted(by: <) {
+      text += ", and the recall of \(name) is at least \(least(share))"
+    }
+    text += drawn == 0 ? ", by its own answers alone." : " (random sample: \(grouped(drawn)))."
     if unanswered > 0 {
       text += " The \(unanswered) images without the teacher's answer count as disagreements."
     }
     if isMet { return text }
-    return text + " That is short of the target"
-      + (isHopeless
-        ? ", and they are too many to reach it: lower --agreement, or change the prompt."
-        : ": raise --max-teacher-requests or --budget, and rerun the command.")
+    let targetFlags = recall.isEmpty ? "--agreement" : "--agreement or --recall"
+    let remedy =
+      isHopeless
+      ? ", and they are too many to reach it: lower \(targetFlags), or change the prompt."
+      : ": raise --max-teacher-requests or --budget, and rerun the command."
+    return text + " That is short of the target" + remedy
   }
 }

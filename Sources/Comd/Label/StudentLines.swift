@@ -1,6 +1,6 @@
 import Foundation
-import JSON
-import Tasks
+import ComdJSON
+import ComdTasks
 
 /// A file of predictions whose lines are read when they are needed: in memory, each takes 8 bytes.
 struct StudentLines: Sendable {

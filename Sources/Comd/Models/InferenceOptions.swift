@@ -1,13 +1,13 @@
-import BlobStore
-package import ChatTemplates
-package import Domain
-public import Executors
-package import Formats
+import ComdBlobStore
+package import ComdChatTemplates
+package import ComdDomain
+public import ComdExecutors
+package import ComdFormats
 import Foundation
-package import Kernels
-public import ModelTypes
-import PromptEncoding
-import Transformer
+package import ComdKernels
+public import ComdModelTypes
+import ComdPromptEncoding
+import ComdTransformer
 
 /// How a model runs in this process.
 public struct InferenceOptions: Hashable, Sendable {
@@ -20,13 +20,18 @@ public struct InferenceOptions: Hashable, Sendable {
   public var precision: Precision?
 
   public init(threads: Int = defaultThreads(), precision: Precision? = nil) {
-    (self.threads, self.precision) = (threads, precision)
+    self.threads = threads
+    self.precision = precision
   }
 
-  package func compute() throws -> Compute {
+  func requireValid() throws {
     guard (1...256).contains(threads) else {
       throw ComdError.invalidInput("--threads takes 1 to 256, \(threads) given")
     }
+  }
+
+  package func compute() throws -> Compute {
+    try requireValid()
     return try Compute(threads: threads, isPinned: pinsThreads)
   }
 

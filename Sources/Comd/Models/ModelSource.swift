@@ -1,9 +1,9 @@
-import BlobStore
-package import Domain
-package import Formats
+import ComdBlobStore
+package import ComdDomain
+package import ComdFormats
 import Foundation
-import Hub
-package import Transformer
+import ComdHub
+package import ComdTransformer
 
 /// Where the files of a model are: in one folder or GGUF file, or in the folders of a PEFT adapter
 /// and its base model. Users name a folder, a file or a Hugging Face Hub ID.
@@ -32,7 +32,8 @@ package struct ModelSource {
     guard followsAdapter, let config = try AdapterConfig.find(in: folder),
       snapshot != nil || !config.isEmbedded
     else {
-      (base, baseSnapshot) = (folder, snapshot)
+      base = folder
+      baseSnapshot = snapshot
       snapshots = [snapshot].compactMap(\.self)
       return
     }
@@ -43,12 +44,14 @@ package struct ModelSource {
     }
     guard let name = config.base else { throw failure("it names no base model") }
     // PEFT resolves a relative path from the working directory, often the adapter's parent.
-    let local = (name.hasPrefix("/") ? [name] : [name, "\(folder)/../\(name)"]).first {
+    let candidates = name.hasPrefix("/") ? [name] : [name, "\(folder)/../\(name)"]
+    let local = candidates.first {
       FileManager.default.fileExists(atPath: $0 + "/config.json")
     }
     let pinned = name + (config.revision.map { "@" + $0 } ?? "")
     if let local {
-      (base, baseSnapshot) = (local, nil)
+      base = local
+      baseSnapshot = nil
     } else if let id = HubName(pinned, exists: { _ in false }) {
       let found: HubSnapshot
       do {
@@ -56,14 +59,16 @@ package struct ModelSource {
       } catch let error as HubError {
         throw ComdError.failed("the base model of the PEFT adapter \(path): \(error)")
       }
-      (base, baseSnapshot) = (found.folder, found)
+      base = found.folder
+      baseSnapshot = found
     } else {
       throw failure("its base model '\(name)' is not a Hugging Face folder on this machine")
     }
     if FileManager.default.fileExists(atPath: base + "/" + AdapterConfig.fileName) {
       throw failure("so is its base model '\(name)'")
     }
-    adapter = (config, hubName?.name ?? URL(filePath: folder).standardizedFileURL.lastPathComponent)
+    let folderName = URL(filePath: folder).standardizedFileURL.lastPathComponent
+    adapter = (config: config, name: hubName?.name ?? folderName)
     snapshots = [snapshot, baseSnapshot].compactMap(\.self)
   }
 
@@ -118,7 +123,8 @@ func limitedModel(_ path: String, toSide side: Int, trims: Bool = false, pads: B
 {
   guard let processor = try? ImageProcessor.find(in: path) else { return nil }
   var limited = processor.limited(toSide: side) ?? processor
-  (limited.trims, limited.pads) = (limited.trims || trims, limited.pads || pads)
+  if trims { limited.trims = true }
+  if pads { limited.pads = true }
   if limited == processor { return nil }
   let section = "limited-\(side)\(trims ? "-trimmed" : "")\(pads ? "-padded" : "")"
   return try linkedModel(path, with: limited, in: section)
@@ -228,14 +234,16 @@ extension HubSnapshot {
   }
 
   func fetchWeights(_ reporter: Reporter) throws {
-    let (bytes, megabyte) = (missingBytes, 1_000_000)
+    let bytes = missingBytes
+    let megabyte = 1_000_000
     let total = (bytes + megabyte - 1) / megabyte
     let progress = reporter.progress(
       "fetching \(name.owner)/\(name.name)", unit: "MB", total: total)
     var done = 0
     try fetch(onWait: reporter.waiting) { count in
       done += count
-      if done % megabyte < count { progress.update(done / megabyte) }
+      let hasCompletedMegabyte = done % megabyte < count
+      if hasCompletedMegabyte { progress.update(done / megabyte) }
     }
     if bytes > 0 { progress.finish(total) }
   }

@@ -1,11 +1,11 @@
-import Endpoints
-import Executors
+import ComdEndpoints
+import ComdExecutors
 import Foundation
-import HTTPClient
-import Locations
-public import Settings
-import Store
-import Tasks
+import ComdHTTPClient
+import ComdLocations
+public import ComdSettings
+import ComdStore
+import ComdTasks
 
 /// A teacher, as a user names it: a local model, or one at an OpenAI-compatible endpoint.
 public struct Teacher: Hashable, Sendable {
@@ -28,7 +28,10 @@ public struct Teacher: Hashable, Sendable {
   public init(
     _ model: String, servedModel: String? = nil, apiKey: KeySource? = nil, price: TokenPrice? = nil
   ) {
-    (self.model, self.servedModel, self.apiKey, self.price) = (model, servedModel, apiKey, price)
+    self.model = model
+    self.servedModel = servedModel
+    self.apiKey = apiKey
+    self.price = price
   }
 
   package var isEndpoint: Bool { model.contains("://") || KeySource(written: model) != nil }
@@ -49,7 +52,8 @@ public struct Teacher: Hashable, Sendable {
           + "need a URL as the teacher")
     }
     var settings = EndpointSettings(url: model, model: servedModel ?? "", key: apiKey)
-    (settings.price, settings.imageSide) = (price, (resolution ?? .auto).teacherSide(for: task))
+    settings.price = price
+    settings.imageSide = (resolution ?? .auto).teacherSide(for: task)
     if let budget, price == nil || !(budget > 0 && budget <= 1e12) {
       throw ComdError.invalidInput("--budget takes an amount above 0, and needs --teacher-price")
     }
@@ -110,28 +114,43 @@ private func modelNames(in reply: Data) -> [String] {
   return (try? JSONDecoder().decode(Listing.self, from: reply))?.data.map(\.id) ?? []
 }
 
+/// The name of the endpoint's only model.
+///
+/// - Parameter mayBeAway: see `Teacher.endpoint`.
 private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
-  let address = appending(route: "/models", to: url)
-  let reply = Result {
-    try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60), staysOnServer: true)
+  func unusable(_ problem: String) -> any Error {
+    ComdError.invalidInput("the teacher's endpoint \(problem)")
   }
-  let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
-  let names = modelNames(in: data)
+  func unreachable(_ problem: String) -> any Error {
+    mayBeAway ? EndpointAway("its endpoint \(problem)") : unusable(problem)
+  }
+  let status: Int
+  let names: [String]
+  do {
+    let timeout = Duration.seconds(mayBeAway ? 10 : 60)
+    let reply = try httpGet(
+      appending(route: "/models", to: url), key: key, within: timeout, staysOnServer: true)
+    status = reply.status
+    names = modelNames(in: reply.data)
+  } catch {
+    throw unreachable("does not answer (\(error)); check its URL")
+  }
   if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
+  switch status {
+  case 401, 403:
+    throw unusable("refuses to list its models (HTTP \(status)); check --teacher-api-key")
+  case 300..<400:
+    throw unusable("redirects to another server; pass the URL of that one")
   // 501 is "not implemented", which waiting does not change.
-  let isAway = status == 0 || status >= 500 && status != 501
-  let problem =
-    switch (reply, status) {
-    case (.failure(let error), _): "does not answer (\(error)); check its URL"
-    case (_, 401), (_, 403): "refuses to list its models (HTTP \(status)); check --teacher-api-key"
-    case (_, 300..<400): "redirects to another server; pass the URL of that one"
-    case _ where isAway: "is not ready (HTTP \(status)); try again when it has loaded its model"
-    case _ where names.isEmpty:
-      "lists no model; check that its URL ends in /v1, or name one with --teacher-model"
-    default: "has \(names.joined(separator: ", ").prefix(300)); choose one with --teacher-model"
-    }
-  if mayBeAway, isAway { throw EndpointAway("its endpoint \(problem)") }
-  throw ComdError.invalidInput("the teacher's endpoint \(problem)")
+  case 500, 502...:
+    throw unreachable("is not ready (HTTP \(status)); try again when it has loaded its model")
+  case _ where names.isEmpty:
+    throw unusable(
+      "lists no model; check that its URL ends in /v1, or name one with --teacher-model")
+  default:
+    let listed = names.joined(separator: ", ").prefix(300)
+    throw unusable("has \(listed); choose one with --teacher-model")
+  }
 }
 
 extension LedgerBackend {
@@ -145,15 +164,22 @@ extension LedgerBackend {
     case .answer, .refused, .unusable, .incomplete, .busy, .trouble: break
     }
     return try await race(work) {
-      var (reported, answers, silence) = (String?.none, 0, 0)
+      var reportedTrouble: String?
+      var earlierAnswers = 0
+      var silentSeconds = 0
       while true {
         try await Task.sleep(for: .seconds(1))
         let trouble = await client.trouble
-        if trouble != reported { reporter.warning(trouble ?? "the endpoint is responding again") }
-        reported = trouble
-        let (count, waiting) = await (client.answers, client.waiting)
-        (answers, silence) = (count, count == answers && waiting != nil ? silence + 1 : 0)
-        if silence == 45, trouble == nil, let waiting {
+        if trouble != reportedTrouble {
+          reporter.warning(trouble ?? "the endpoint is responding again")
+        }
+        reportedTrouble = trouble
+        let answers = await client.answers
+        let waiting = await client.waiting
+        let isSilent = answers == earlierAnswers && waiting != nil
+        silentSeconds = isSilent ? silentSeconds + 1 : 0
+        earlierAnswers = answers
+        if silentSeconds == 45, trouble == nil, let waiting {
           reporter.warning("no answer for 45 seconds, still waiting: \(waiting)")
         }
       }

@@ -1,10 +1,11 @@
-import Tasks
+import ComdTasks
 
 /// Notices without a teacher that a student's images are unlike those of its run: it is less
 /// confident, or they look different. Each of the two is said once.
 struct Drift {
-  /// How many confidences, and how many images, are compared at a time; and the fewest at the end.
-  private static let (confidenceSpan, imageSpan) = ((most: 200, fewest: 30), (most: 32, fewest: 16))
+  /// How many values are compared at a time, and the fewest that are compared at the end.
+  private static let confidenceSpan = (most: 200, fewest: 30)
+  private static let imageSpan = (most: 32, fewest: 16)
   private static let dropMax = 0.15
   private static let advice =
     "its verdict may not hold for them: train the next student with some of them"
@@ -17,14 +18,21 @@ struct Drift {
   private var images: [Thumbnail] = []
 
   init(expecting record: ConfidenceRecord, _ appearance: Appearance?) {
-    let (scaling, all) = (PlattScaling(record), record.agreed + record.disagreed)
+    let scaling = PlattScaling(record)
+    let all = record.agreed + record.disagreed
     expected = all.isEmpty ? nil : all.reduce(0) { $0 + scaling($1) } / Double(all.count)
     self.appearance = appearance
   }
 
   /// Looking means decoding the image once more, so that is done with a sample.
   func looksAtImage(at position: Int) -> Bool {
-    appearance != nil && (position < 256 ? position < 16 || position % 15 == 0 : position % 31 == 0)
+    guard appearance != nil else { return false }
+    // The sample is densest at the start, so that a small folder gets a warning, too.
+    switch position {
+    case ..<16: return true
+    case ..<256: return position.isMultiple(of: 15)
+    default: return position.isMultiple(of: 31)
+    }
   }
 
   /// - Returns: warnings.

@@ -1,9 +1,9 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import JSON
-import ModelTypes
-import Store
+import ComdJSON
+import ComdModelTypes
+import ComdStore
 
 /// Compares the lines that a file of predictions already has with the folder as it is now.
 ///

@@ -1,15 +1,15 @@
-import BlobStore
-import ChatTemplates
-package import Datasets
-import Domain
-import Formats
+import ComdBlobStore
+import ComdChatTemplates
+package import ComdDatasets
+import ComdDomain
+import ComdFormats
 import Foundation
-import Inference
-import Kernels
-import PromptEncoding
-import Store
-import Transformer
-import WorkerRuntime
+import ComdInference
+import ComdKernels
+import ComdPromptEncoding
+import ComdStore
+import ComdTransformer
+import ComdWorkerRuntime
 
 /// A model's answer to a question: the generated reply and the most likely choice.
 package struct EvaluationAnswer: Codable, Sendable {
@@ -50,7 +50,8 @@ package struct EvaluatedModel: Sendable {
       loading: path, precision, on: compute, implying: .eos, towerCache: cache)
     let config = backend.model.config
     self.template = try ChatTemplate(named: template, backend.model.tokenizer, config, of: path)
-    (identity, self.reporter) = (try Digest(ofModelAt: path), reporter)
+    identity = try Digest(ofModelAt: path)
+    self.reporter = reporter
     modelType = if case .visionLanguage(let config) = config { config.modelType } else { nil }
   }
 
@@ -61,7 +62,8 @@ package struct EvaluatedModel: Sendable {
   /// - Returns: one answer for each item, in the same order.
   /// - Throws: `BlobError.taken` if the file has other content.
   package func answer(
-    _ set: Datasets.EvaluationSet, as name: String, system: String, maxTokens: Int, to file: String
+    _ set: ComdDatasets.EvaluationSet, as name: String, system: String, maxTokens: Int,
+    to file: String
   ) async throws -> [EvaluationAnswer] {
     try requireRegularOrAbsent("--answers", file)
     let newline = UInt8(ascii: "\n")
@@ -75,7 +77,8 @@ package struct EvaluatedModel: Sendable {
     let folder = ImageFolder(set.imageFolder, roots: ["/"])
     // If a question's second request had to wait for the batch, its prompt would leave the cache.
     let hasChoices = set.items.contains { if case .choice = $0.expected { true } else { false } }
-    let (phase, window) = ("evaluating \(name)", hasChoices ? (backend.capacity + 1) / 2 : 64)
+    let phase = "evaluating \(name)"
+    let window = hasChoices ? (backend.capacity + 1) / 2 : 64
     let answers = try await reporter.map(set.items, phase, unit: "questions", window: window) {
       try await answer($0, in: folder, on: recorded, system: system, maxTokens: maxTokens)
     }
@@ -122,7 +125,8 @@ package struct EvaluatedModel: Sendable {
     async let choice = ask(letter, maxTokens: 1)
     switch try await ask(.text, maxTokens: maxTokens) {
     case .success(let reply):
-      (answer.answer, answer.truncated) = (reply.text, reply.stop.isTruncated ? true : nil)
+      answer.answer = reply.text
+      answer.truncated = reply.stop.isTruncated ? true : nil
     case .failure(.imageUnreadable(_, let reason)):
       reporter.warning("question \(item.name): \(reason)")
     case .failure, .fineTuned, nil: break

@@ -1,13 +1,13 @@
-import CoordinatorRuntime
-import Distillation
-import Domain
-import Endpoints
-import Executors
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdEndpoints
+import ComdExecutors
 import Foundation
-import Kernels
-import Settings
-import Store
-public import Tasks
+import ComdKernels
+import ComdSettings
+import ComdStore
+public import ComdTasks
 
 /// A teacher that answers where a student is unsure.
 public struct Fallback: Hashable, Sendable {
@@ -33,7 +33,9 @@ public struct Fallback: Hashable, Sendable {
     _ teacher: Teacher, agreement: Double = Verdict.fallbackAgreement,
     answersFile: String = "teacher-answers.jsonl"
   ) {
-    (self.teacher, self.agreement, self.answersFile) = (teacher, agreement, answersFile)
+    self.teacher = teacher
+    self.agreement = agreement
+    self.answersFile = answersFile
   }
 }
 
@@ -42,6 +44,38 @@ public struct Fallback: Hashable, Sendable {
 /// An endpoint that is away at the start is asked for the name of its model when it is back. That
 /// request blocks, so the actor has its own thread.
 actor FallbackTeacher {
+  /// How sure the student is of its reply.
+  enum StudentConfidence {
+    /// From 0 to 1, before Platt scaling.
+    case unscaled(Double)
+    /// The reply is not of the task's type.
+    case invalid
+
+    /// The audit ranks replies by one number, and an invalid one is below every threshold.
+    fileprivate var rank: Double {
+      switch self {
+      case .unscaled(let confidence): confidence
+      case .invalid: -1
+      }
+    }
+  }
+
+  /// A time in which requests do not wait for a teacher that was unreachable.
+  private struct Backoff {
+    private static let firstPause = Duration.seconds(15)
+    private static let longestPause = Duration.seconds(240)
+
+    let pause: Duration
+    let end: ContinuousClock.Instant
+
+    /// Each pause is twice as long as the one before.
+    init(after previous: Backoff?) {
+      let doubled = previous.map { $0.pause * 2 } ?? Self.firstPause
+      pause = min(Self.longestPause, doubled)
+      end = .now + pause
+    }
+  }
+
   private let executor = ThreadExecutor(label: "fallback")
   nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
@@ -54,8 +88,8 @@ actor FallbackTeacher {
   private var connection: TeacherConnection?
   private let kept: TeacherAnswers
   private let reporter: Reporter
-  /// Until then, requests do not wait for a teacher that was away.
-  private var away: (until: ContinuousClock.Instant, pause: Duration)?
+  /// Nil unless the last request has failed.
+  private var backoff: Backoff?
   private var isOverBudget = false
   /// The images of the audit's sample that the teacher has not answered.
   private var unchecked = 0
@@ -66,16 +100,17 @@ actor FallbackTeacher {
     _ fallback: Fallback, for task: ImageTask, _ card: TaskCard, on compute: Compute,
     _ reporter: Reporter
   ) throws {
-    let (record, agreement) = (card.validation, fallback.agreement)
+    let record = card.validation
+    let agreement = fallback.agreement
     guard (0.01...0.9999).contains(agreement) else {
       throw ComdError.invalidInput("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95")
     }
     guard let initial = FallbackAudit(record, agreement: agreement) else {
       let needed = ConfidenceRecord.imagesNeeded(for: agreement, students: record.students)
+      let count = record.effective.map { "\(Int($0)) independent" } ?? "\(record.count)"
       throw ComdError.invalidInput(
-        "an agreement of \(percent(agreement)) cannot be shown on the student's "
-          + "\(record.effective.map { "\(Int($0)) independent" } ?? "\(record.count)") validation "
-          + "images; it needs \(needed). Lower --agreement, or raise --validation-size"
+        "an agreement of \(percent(agreement)) cannot be shown on the student's \(count) "
+          + "validation images; it needs \(needed). Lower --agreement, or raise --validation-size"
       )
     }
     guard !fallback.answersFile.hasSuffix(".ledger") else {
@@ -114,16 +149,18 @@ actor FallbackTeacher {
     } else if stored.earlierImages > 0 {
       reporter.info("the audit continues after \(stored.earlierImages) images of earlier calls")
     }
-    (self.stored, options, self.connect, self.reporter) = (stored, fallback, connect, reporter)
+    self.stored = stored
+    options = fallback
+    self.connect = connect
+    self.reporter = reporter
   }
 
   /// The teacher's prediction if it gets the image and answers; otherwise the student's, which is
   /// marked if it was unsure.
-  ///
-  /// - Parameter confidence: the student's, before Platt scaling.
   func prediction(
-    for image: InputImage, at position: Int, _ own: Prediction, confidence: Double
+    for image: InputImage, at position: Int, _ own: Prediction, _ ownConfidence: StudentConfidence
   ) async throws -> Prediction {
+    let confidence = ownConfidence.rank
     defer { stored.saveNowAndThen() }
     guard let reason = stored.reason(forAskingAt: position, confidence: confidence) else {
       stored.audit.addKept()
@@ -132,29 +169,36 @@ actor FallbackTeacher {
     var marked = own
     marked.fallback = .unavailable
     do {
-      if away.map({ .now >= $0.until }) ?? true {
-        return try await ask(image, reason, own, confidence)
-      }
+      if !isBackingOff { return try await ask(image, reason, own, confidence) }
     } catch ComdError.unanswered(let problem) {
       reporter.warning("the teacher gave no answer about \(problem)")
       marked.fallback = .failed
     } catch let end as Budget.End where !options.stopsOnFailure {
       if !isOverBudget { reporter.warning("\(end). Until then, unsure answers are marked") }
-      (isOverBudget, marked.fallback) = (true, .overBudget)
-    } catch  where error is EndpointAway || !(options.stopsOnFailure || error is CancellationError)
-    {
-      if away == nil {
-        reporter.warning("the teacher is away (\(error)); the student's unsure answers are marked")
-      }
-      if error is EndpointFailing { connection = nil }
-      if away.map({ .now >= $0.until }) ?? true {
-        let pause = min(.seconds(240), away.map { $0.pause * 2 } ?? .seconds(15))
-        away = (.now + pause, pause)
-      }
+      isOverBudget = true
+      marked.fallback = .overBudget
+    } catch {
+      let endsPredictions = options.stopsOnFailure || error is CancellationError
+      if endsPredictions, !(error is EndpointAway) { throw error }
+      backOff(after: error)
     }
     guard reason == .audit, confidence >= audit.threshold else { return marked }
     unchecked += 1
     return own
+  }
+
+  private var isBackingOff: Bool {
+    guard let backoff else { return false }
+    return .now < backoff.end
+  }
+
+  private func backOff(after error: any Error) {
+    if backoff == nil {
+      reporter.warning("the teacher is away (\(error)); the student's unsure answers are marked")
+    }
+    if error is EndpointFailing { connection = nil }
+    // Requests that fail together lengthen the pause only once.
+    if !isBackingOff { backoff = Backoff(after: backoff) }
   }
 
   private func ask(
@@ -174,8 +218,8 @@ actor FallbackTeacher {
       } else {
         try await teacher.model.answer(image)
       }
-    if away != nil { reporter.info("the teacher is responding again") }
-    away = nil
+    if backoff != nil { reporter.info("the teacher is responding again") }
+    backoff = nil
     let task = teacher.model.task
     if answer.isTruncated {
       kept.skipTruncated()
@@ -183,7 +227,14 @@ actor FallbackTeacher {
       kept.add(task.value(of: answer.text), about: image)
     }
     let agrees = task.agree(own.answer, answer.text)
-    switch stored.audit.add(reason, confidence: confidence, agrees: agrees) {
+    if let finding = stored.audit.add(reason, confidence: confidence, agrees: agrees) {
+      report(finding)
+    }
+    return Prediction(answer, reply, from: .teacher, to: task)
+  }
+
+  private func report(_ finding: FallbackAudit.Finding) {
+    switch finding {
     case .fallen(let errors, let count):
       reporter.warning(
         """
@@ -201,9 +252,7 @@ actor FallbackTeacher {
         of the validation set. They may differ from the student's training images: train the next \
         one with \(kept.path) as --labels
         """)
-    case nil: break
     }
-    return Prediction(answer, reply, from: .teacher, to: task)
   }
 
   func finish() async {
@@ -249,9 +298,9 @@ extension LedgerBackend {
         "\(hits) of the teacher's answers were in \(ledger.path) already; to ask again, delete it")
     }
     guard let usage = try? ledger.totals()[.teacher]?.usage else { return }
+    let tokens = grouped(usage.promptTokens + usage.replyTokens)
+    let cost = price?.cost(of: usage).map { String(format: ", which cost %.2f", $0) } ?? ""
     reporter.info(
-      "\(ledger.path) has \(usage.requests) requests with "
-        + "\(grouped(usage.promptTokens + usage.replyTokens)) tokens in all"
-        + (price?.cost(of: usage).map { String(format: ", which cost %.2f", $0) } ?? ""))
+      "\(ledger.path) has \(usage.requests) requests with \(tokens) tokens in all\(cost)")
   }
 }

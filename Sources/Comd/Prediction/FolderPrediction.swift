@@ -1,26 +1,44 @@
-import BlobStore
-import Datasets
-import Domain
+import ComdBlobStore
+import ComdDatasets
+import ComdDomain
 import Foundation
-import JSON
-import Store
+import ComdJSON
+import ComdStore
 
 /// The files of a folder that got no line in a file of predictions.
-package struct SkippedFiles: Codable, Equatable, Sendable {
+public struct SkippedFiles: Codable, Equatable, Sendable {
   /// Further images are only counted.
   static let problemsMax = 100
 
   /// The images that could not be decoded, or got no valid answer.
-  package var images = 0
+  public var images = 0
   /// For the first of those, a sentence with the file's path and the reason.
-  package var problems: [String] = []
+  public var problems: [String] = []
   /// The files that are hidden, unreadable or not images.
-  package var otherFiles = 0
+  public var otherFiles = 0
 }
 
 /// Predicts the images of a folder that a file does not have yet, in memory that does not depend on
 /// their number. The answers are written in the order of the names, whatever order they come in.
 struct FolderPrediction: Sendable {
+  /// An image that has got its prediction, or has failed.
+  private struct Outcome: Sendable {
+    var name: String
+    var result: Result<Prediction, ComdError>
+  }
+
+  private enum Completion: Sendable {
+    /// An image of the first random sample, whose line is written when its turn comes.
+    case sampled(Outcome)
+    /// The image at this position among the missing ones, from 0.
+    case inOrder(position: Int, Outcome)
+  }
+
+  /// Images are started at least this many at a time, so that threads are not woken for each.
+  private static let batchSize = 64
+  /// At least this many images may be started but not yet written.
+  private static let windowMin = 256
+
   private let folder: String
   private let out: String
   private let names: NameQueue
@@ -40,7 +58,8 @@ struct FolderPrediction: Sendable {
   ) throws {
     let names = try NameQueue(path: scratch + "/names.sqlite")
     let progress = reporter.progress("listing", unit: "images", total: nil)
-    var (listed, failure) = (0, StoreError?.none)
+    var listed = 0
+    var failure = StoreError?.none
     let listing = try ImageListing(folder: folder) { name in
       do throws(StoreError) { try names.insert(name.text) } catch { failure = error }
       listed += 1
@@ -71,54 +90,69 @@ struct FolderPrediction: Sendable {
   func run(_ predictor: Predictor, samplesFirst: Bool = false) async throws -> SkippedFiles {
     try await predictor.model.prepare()
     let sample = samplesFirst ? try names.sample(10) : []
-    let progress = reporter.progress("predicting", unit: "images", total: missing)
-    var tally = Tally(skipped: SkippedFiles(otherFiles: unlisted))
-    typealias Ended = (name: String, result: Result<Prediction, ComdError>)
-    try await withThrowingTaskGroup(of: (Int?, Ended).self) { group in
-      for name in sample {
-        group.addTask {
-          (nil, (name, try await predictor.predict(file: folder + "/" + name, at: 0)))
-        }
-      }
-      var (awaited, sampled) = (sample.count, [String: Ended]())
-      // `window` images may be started but not written.
-      var (last, started, window, early) = ("", 0, 0, [Int: Ended]())
-      while true {
-        if tally.images % 64 == 0 { window = max(256, await predictor.model.backend.capacity) }
-        // Many at a time, so that threads are not woken for each.
-        let room = awaited > 0 ? 0 : window - (started - tally.images)
-        for name in room < 64 ? [] : try names.names(after: last, count: room) {
-          group.addTask { [started, known = sampled[name]] in
-            if let known { return (started, known) }
-            return (
-              started, (name, try await predictor.predict(file: folder + "/" + name, at: started))
-            )
-          }
-          (last, started) = (name, started + 1)
-        }
-        guard let (number, ended) = try await group.next() else { return }
-        guard let number else {
-          sampled[ended.name] = ended
-          awaited = (try? ended.result.get()) == nil ? awaited - 1 : 0
-          continue
-        }
-        early[number] = ended
-        while let (name, result) = early.removeValue(forKey: tally.images) {
-          if case .success(let prediction) = result {
-            try file.append(prediction.json(image: name, predictor.task))
-          }
-          tally.add(result, reporter)
-        }
-        progress.update(tally.images + early.count)
-      }
-    }
-    progress.finish(tally.images)
+    let tally = try await predictInOrder(predictor, after: sample)
     if tally.skipped.images == tally.images, answered == 0 {
       throw ComdError.failed("no image got an answer")
     }
     await predictor.finish()
     conclude(tally, hasFallback: predictor.hasFallback)
     return tally.skipped
+  }
+
+  /// - Parameter sample: the other images wait until one of these is answered, or all have failed.
+  private func predictInOrder(_ predictor: Predictor, after sample: [String]) async throws -> Tally
+  {
+    @Sendable func predict(_ name: String, at position: Int) async throws -> Outcome {
+      let result = try await predictor.predict(file: folder + "/" + name, at: position)
+      return Outcome(name: name, result: result)
+    }
+    let progress = reporter.progress("predicting", unit: "images", total: missing)
+    var tally = Tally(skipped: SkippedFiles(otherFiles: unlisted))
+    try await withThrowingTaskGroup(of: Completion.self) { group in
+      for name in sample { group.addTask { .sampled(try await predict(name, at: 0)) } }
+      var sampled: [String: Outcome] = [:]
+      var waitsForSample = !sample.isEmpty
+      var lastStarted = ""
+      var started = 0
+      var window = Self.windowMin
+      var unwritten: [Int: Outcome] = [:]
+      while true {
+        // A cluster's capacity changes as workers come and go.
+        if tally.images.isMultiple(of: Self.batchSize) {
+          window = max(Self.windowMin, await predictor.model.backend.capacity)
+        }
+        let room = window - (started - tally.images)
+        if !waitsForSample, room >= Self.batchSize {
+          for name in try names.names(after: lastStarted, count: room) {
+            group.addTask { [position = started, known = sampled[name]] in
+              if let known { return .inOrder(position: position, known) }
+              return .inOrder(position: position, try await predict(name, at: position))
+            }
+            lastStarted = name
+            started += 1
+          }
+        }
+        switch try await group.next() {
+        case nil:
+          return
+        case .sampled(let outcome):
+          sampled[outcome.name] = outcome
+          if case .success = outcome.result { waitsForSample = false }
+          if sampled.count == Set(sample).count { waitsForSample = false }
+        case .inOrder(let position, let outcome):
+          unwritten[position] = outcome
+          while let next = unwritten.removeValue(forKey: tally.images) {
+            if case .success(let prediction) = next.result {
+              try file.append(prediction.json(image: next.name, predictor.task))
+            }
+            tally.add(next.result, reporter)
+          }
+          progress.update(tally.images + unwritten.count)
+        }
+      }
+    }
+    progress.finish(tally.images)
+    return tally
   }
 
   private func conclude(_ tally: Tally, hasFallback: Bool) {
@@ -154,9 +188,9 @@ private struct Tally {
       skipped.problems.append("\(problem)")
       reporter.warning("skipped \(problem)")
     case .success(let prediction):
-      truncated += prediction.isTruncated ? 1 : 0
-      fromTeacher += prediction.source == .teacher ? 1 : 0
-      marked += prediction.fallback == nil ? 0 : 1
+      if prediction.isTruncated { truncated += 1 }
+      if prediction.source == .teacher { fromTeacher += 1 }
+      if prediction.fallback != nil { marked += 1 }
     }
   }
 }

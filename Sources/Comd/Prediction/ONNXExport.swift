@@ -1,21 +1,20 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import JSON
-import Kernels
-import RecipeFiles
-import Schemas
-import Tasks
-import Transformer
-import WireFormat
+import ComdJSON
+import ComdKernels
+import ComdRecipes
+import ComdSchemas
+import ComdTasks
+import ComdTransformer
+import ComdWireFormat
 
 /// Writes a classifier as an ONNX file in f32, whose metadata describes the input and the outputs.
 ///
 /// - Returns: that metadata.
 /// - Throws: `ComdError.invalidInput` if the student is not a classifier.
 package func exportONNX(of student: String, to file: String, _ reporter: Reporter) throws
-  -> [String:
-  String]
+  -> [String: String]
 {
   let path = try ModelSource.path(of: student, reporter)
   guard let config = try ModelFiles(path).config.classifier,
@@ -28,9 +27,10 @@ package func exportONNX(of student: String, to file: String, _ reporter: Reporte
     )
   }
   let model = try Model.load(path)
-  guard 4 * model.parameters.count < 2_000_000_000,
-    let processor = model.imageProcessor
-  else { throw ComdError.invalidInput("\(student) exceeds the 2 GB of an ONNX file") }
+  let weightBytes = MemoryLayout<Float>.size * model.parameters.count
+  guard weightBytes < 2_000_000_000, let processor = model.imageProcessor else {
+    throw ComdError.invalidInput("\(student) exceeds the 2 GB of an ONNX file")
+  }
   var outputs: [String] = []
   for head in heads.heads {
     // A field's name may contain a dot, and so equal the path of another.
@@ -40,7 +40,8 @@ package func exportONNX(of student: String, to file: String, _ reporter: Reporte
   let labels = zip(outputs, heads.heads).map {
     ($0, JSONValue.array($1.labels.map { .string($0) }))
   }
-  let (side, normalization) = (config.encoder.imageSize, processor.normalization)
+  let side = config.encoder.imageSize
+  let normalization = processor.normalization
   let compute = try InferenceOptions().compute()
   let served = try Model.load(path, for: .generation(card.precision, on: compute))
   var graph = model.onnxGraph(outputs: outputs, served: served, on: compute)

@@ -1,8 +1,8 @@
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 import Foundation
-import JSON
-import Tasks
+import ComdJSON
+import ComdTasks
 
 /// The output of `comd predict`, which is appended to, so that an interrupted command can resume.
 ///
@@ -143,7 +143,8 @@ struct PredictionFile: Sendable {
   ) throws {
     let reader = try FileHandle(forReadingFrom: URL(filePath: path))
     defer { try? reader.close() }
-    var (rest, number) = (ArraySlice<UInt8>(), 0)
+    var rest = ArraySlice<UInt8>()
+    var number = 0
     while let chunk = try reader.read(upToCount: 1 << 16), !chunk.isEmpty {
       let lines = (Array(rest) + chunk).split(
         separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)

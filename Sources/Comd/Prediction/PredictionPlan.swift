@@ -1,19 +1,19 @@
-import ChatTemplates
-import CoordinatorRuntime
-import Distillation
-package import Domain
-import Executors
-import Formats
+import ComdChatTemplates
+import ComdCoordinatorRuntime
+import ComdDistillation
+package import ComdDomain
+import ComdExecutors
+import ComdFormats
 import Foundation
-import Inference
-import Kernels
-import PromptEncoding
-import RecipeFiles
-import Schemas
-import Settings
-import Store
-package import Tasks
-import Transformer
+import ComdInference
+import ComdKernels
+import ComdPromptEncoding
+import ComdRecipes
+import ComdSchemas
+import ComdSettings
+import ComdStore
+package import ComdTasks
+import ComdTransformer
 
 /// Which model is asked what. Making a plan checks the options and loads no weights, but for those
 /// of a fallback.
@@ -86,7 +86,8 @@ package struct PredictionPlan: Sendable {
       if let side = named.resolution?.teacherSide(for: task) {
         path = try limitedModel(path, toSide: side) ?? path
       }
-      (model, identity) = (.local(path: path), try Digest(ofModelAt: path))
+      model = .local(path: path)
+      identity = try Digest(ofModelAt: path)
       prompt = try task.prompt(
         forModel: path, options.precision(of: path, validated: card?.precision, reporter),
         template: request.chatTemplate, isFineTuned: card != nil)
@@ -100,7 +101,10 @@ package struct PredictionPlan: Sendable {
       }
       return (options, try FallbackTeacher(options, for: task, card, on: compute, reporter))
     }
-    (self.task, self.card, self.compute, self.reporter) = (task, card, compute, reporter)
+    self.task = task
+    self.card = card
+    self.compute = compute
+    self.reporter = reporter
     calibrates = request.calibrates
     pixelMapping = mapping
     let asksEndpoint = named.isEndpoint || fallback?.teacher.isEndpoint == true
@@ -124,7 +128,8 @@ package struct PredictionPlan: Sendable {
     guard prompt.template == nil else {
       return try LocalBackend(loading: path, prompt.precision, on: compute)
     }
-    let model = try Transformer.Model.load(path, for: .generation(prompt.precision, on: compute))
+    let model = try ComdTransformer.Model.load(
+      path, for: .generation(prompt.precision, on: compute))
     return try ClassifierBackend(model, on: compute)
   }
 
@@ -146,8 +151,9 @@ package struct PredictionPlan: Sendable {
     if let kept = fallback?.options.answersFile, resolved(kept) == resolved(out) {
       throw ComdError.invalidInput("--teacher-answers and --out have to be different files")
     }
-    let scratch = try makeScratchFolder("predict")
-    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    let scratchFolder = try ScratchFolder(for: "predict")
+    defer { scratchFolder.remove() }
+    let scratch = scratchFolder.path
     let folder = try FolderPrediction(
       of: images, to: out, settings: settings(images), deleted: deletedImages, scratch: scratch,
       reporter)
@@ -168,7 +174,7 @@ package struct PredictionPlan: Sendable {
     case (.local, .thisProcess): return try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
       let cluster = try PredictionCluster(
-        modelFiles: files(of: path), at: ClusterSettings.load(file: config).coordinator,
+        modelFiles: files(of: path), at: RunSettings.load(file: config).coordinator,
         keysFolder: keysFolder(beside: config), folder: scratch + "/run",
         log: reporter.serviceLog("coordinator"))
       return try await predict(folder, on: cluster, while: cluster.run)
@@ -177,7 +183,8 @@ package struct PredictionPlan: Sendable {
         folder: scratch + "/run", workers: .processes(count),
         threads: max(1, compute.threads / count), reporter: reporter)
       var addresses = CoordinatorSettings()
-      (addresses.control.port, addresses.bulk.port) = (0, 0)
+      addresses.control.port = 0
+      addresses.bulk.port = 0
       let cluster = try PredictionCluster(
         modelFiles: files(of: path), at: local.prepare(addresses),
         keysFolder: local.keysFolder, folder: local.folder, log: reporter.serviceLog("coordinator"))
@@ -245,9 +252,7 @@ extension PredictionPlan.Request {
   /// The task, and the student's card if the task is its own.
   fileprivate func task(for path: String?, _ reporter: Reporter) throws -> (ImageTask, TaskCard?) {
     let own = try path.flatMap { try TaskCard.read(inModel: $0) }
-    if let (card, trained) = own,
-      task.map({ ($0.prompt, $0.answer) == (trained.prompt, trained.answer) }) ?? true
-    {
+    if let (card, trained) = own, asksNothingBut(trained) {
       var trained = trained
       trained.maxTokens = maxTokens ?? trained.maxTokens
       return (trained, card)
@@ -260,6 +265,12 @@ extension PredictionPlan.Request {
     if own != nil { reporter.warning("this is not the task that the student was trained for") }
     return (task, nil)
   }
+
+  /// Whether the user has named no task, or this one. The token limit may differ.
+  private func asksNothingBut(_ trained: ImageTask) -> Bool {
+    guard let task else { return true }
+    return task.prompt == trained.prompt && task.answer == trained.answer
+  }
 }
 
 extension ImageTask {
@@ -270,7 +281,9 @@ extension ImageTask {
   ) throws -> TaskPrompt {
     let files = try ModelFiles(path)
     if let classifier = files.config.classifier, isFineTuned, name == nil {
-      guard classifier.headSizes == heads?.sizes, classifier.labels == heads?.labels else {
+      // An encoder without heads belongs to another kind of student: see docs/extending.md.
+      let headsFit = classifier.headSizes == heads?.sizes && classifier.labels == heads?.labels
+      guard headsFit || classifier.headSizes.isEmpty else {
         throw ComdError.failed(
           "\(path): its heads do not fit \(TaskCard.fileName); copy both again")
       }

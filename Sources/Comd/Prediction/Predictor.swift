@@ -1,10 +1,10 @@
-import BlobStore
-package import Domain
-import Formats
+import ComdBlobStore
+package import ComdDomain
+import ComdFormats
 import Foundation
-package import JSON
-import Locks
-package import Tasks
+package import ComdJSON
+import ComdLocks
+package import ComdTasks
 
 /// The answer to a task, for one image.
 public struct Prediction: Hashable, Sendable {
@@ -39,9 +39,13 @@ public struct Prediction: Hashable, Sendable {
   let isValid: Bool
 
   init(_ answer: TaskAnswer?, _ reply: GenerationResult, from source: Source, to task: ImageTask) {
-    (self.answer, isTruncated) = (answer?.text ?? "", answer?.isTruncated ?? false)
-    (self.reply, self.source, isValid) = (reply, source, answer != nil)
-    probabilities = Dictionary(zip(task.choices?.names ?? [], answer?.probabilities ?? [])) { $1 }
+    self.answer = answer?.text ?? ""
+    isTruncated = answer?.isTruncated ?? false
+    self.reply = reply
+    self.source = source
+    isValid = answer != nil
+    let byChoice = zip(task.choices?.names ?? [], answer?.probabilities ?? [])
+    probabilities = Dictionary(byChoice, uniquingKeysWith: { _, last in last })
   }
 
   /// Its line in a file of predictions.
@@ -67,7 +71,9 @@ extension JSONValue {
   static func probability(_ value: Double) -> JSONValue {
     guard value > 1e-300, value < 0.99995 else { return .literal(value > 0.5 ? "1" : "0") }
     var exponent = Int(log10(value).rounded(.down))
-    var digits = Int((value * pow(10, Double(3 - exponent))).rounded(.toNearestOrEven))
+    let withFourDigits = value * pow(10, Double(3 - exponent))
+    var digits = Int(withFourDigits.rounded(.toNearestOrEven))
+    // Rounding may carry into a fifth digit.
     if digits >= 10_000 { exponent += 1 }
     while digits % 10 == 0 { digits /= 10 }
     var text = String(digits)
@@ -101,7 +107,9 @@ package final class Predictor: Sendable {
     _ model: TaskModel, card: TaskCard?, pixelMapping: PixelMapping = .standard,
     fallback: FallbackTeacher?, keepsInvalid: Bool = false, _ reporter: Reporter
   ) {
-    (self.model, self.fallback, self.reporter) = (model, fallback, reporter)
+    self.model = model
+    self.fallback = fallback
+    self.reporter = reporter
     self.keepsInvalid = keepsInvalid
     self.pixelMapping = pixelMapping
     losses = Mutex(MappingLosses(pixelMapping))
@@ -156,34 +164,36 @@ package final class Predictor: Sendable {
   }
 
   private func prediction(for image: InputImage, at position: Int) async throws -> Prediction {
-    let (answer, reply) = try await model.attempt(image)
+    let attempt = try await model.attempt(image)
+    let reply = attempt.reply
     checkMapping(of: image, at: position)
-    guard let answer else {
-      // Its confidence is below every threshold.
+    guard let answer = attempt.answer else {
       let own = Prediction(nil, reply, from: .student, to: task)
-      let found =
-        try await fallback?.prediction(for: image, at: position, own, confidence: -1) ?? own
+      let found = try await fallback?.prediction(for: image, at: position, own, .invalid) ?? own
       guard found.isValid || keepsInvalid else { throw ComdError(invalid: reply, about: image) }
       return found
     }
-    guard let confidence = scaling?(answer.confidence ?? 0) else {
+    guard let scaling else {
       var prediction = Prediction(answer, reply, from: .teacher, to: task)
       prediction.confidence = task.zeroShotConfidence(of: answer)
       return prediction
     }
-    var prediction = Prediction(answer, reply, from: .student, to: task)
-    prediction.confidence = confidence
-    let thumbnail =
-      drift.withLock { $0?.looksAtImage(at: position) } != true
-      ? nil
-      : try? Thumbnail(
-        Image.decode(image.read(), name: "", mapping: pixelMapping, downTo: Thumbnail.decodedSide)
-          .image)
-    for warning in drift.withLock({ $0?.add(confidence, thumbnail) }) ?? [] {
-      reporter.warning(warning)
+    let unscaled = answer.confidence ?? 0
+    let confidence = scaling(unscaled)
+    var own = Prediction(answer, reply, from: .student, to: task)
+    own.confidence = confidence
+    checkDrift(of: image, at: position, confidence: confidence)
+    return try await fallback?.prediction(for: image, at: position, own, .unscaled(unscaled)) ?? own
+  }
+
+  private func checkDrift(of image: InputImage, at position: Int, confidence: Double) {
+    var thumbnail: Thumbnail?
+    if drift.withLock({ $0?.looksAtImage(at: position) }) == true {
+      let decoded = try? Image.decode(
+        image.read(), name: "", mapping: pixelMapping, downTo: Thumbnail.decodedSide)
+      thumbnail = decoded.map { Thumbnail($0.image) }
     }
-    return try await fallback?.prediction(
-      for: image, at: position, prediction, confidence: answer.confidence ?? 0)
-      ?? prediction
+    let warnings = drift.withLock { $0?.add(confidence, thumbnail) }
+    for warning in warnings ?? [] { reporter.warning(warning) }
   }
 }

@@ -1,8 +1,8 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import Store
-import Tasks
+import ComdStore
+import ComdTasks
 
 /// A fallback's audit that is kept in its ledger, so that many small calls are audited like one.
 ///
@@ -80,7 +80,8 @@ struct StoredAudit {
 
   /// Saves at most once a second, because a student may answer thousands of images in that time.
   mutating func saveNowAndThen() {
-    if savedAt.map({ .now - $0 >= .seconds(1) }) ?? true { save() }
+    if let savedAt, .now - savedAt < .seconds(1) { return }
+    save()
   }
 
   /// A failure is logged once, and does not end the predictions.

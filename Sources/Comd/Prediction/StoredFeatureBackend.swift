@@ -1,11 +1,11 @@
-import BlobStore
-import Domain
-import Executors
-import Inference
-import Kernels
-import Store
-import Tasks
-import Transformer
+import ComdBlobStore
+import ComdDomain
+import ComdExecutors
+import ComdInference
+import ComdKernels
+import ComdStore
+import ComdTasks
+import ComdTransformer
 
 /// A classifier's backend that is not asked about an image whose features are in the ledger of the
 /// classifier's run. The heads turn those into the same answer.
@@ -25,11 +25,14 @@ actor StoredFeatureBackend: Backend {
 
   /// Nil unless the student has stored features, and is in the folder of a run that can be read.
   init?(_ backend: any Backend, student: String, _ stored: StoredFeatures?) throws {
-    guard let stored, let run = try? RunStore(reading: resolved(student + "/..")),
+    guard let stored, let run = try? RunStore(reusing: resolved(student + "/..")),
       let heads = try LinearHeads(ModelFiles(student)), stored.count >= heads.featureCount,
       (0...stored.count - heads.featureCount).contains(stored.offset)
     else { return nil }
-    (self.backend, ledger, self.stored, self.heads) = (backend, run.ledger, stored, heads)
+    self.backend = backend
+    ledger = run.ledger
+    self.stored = stored
+    self.heads = heads
     compute = try Compute()
   }
 
@@ -39,7 +42,8 @@ actor StoredFeatureBackend: Backend {
   nonisolated func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply
   {
     var wanted = request
-    (wanted.model, wanted.form) = (stored.extractor, .features(count: stored.count))
+    wanted.model = stored.extractor
+    wanted.form = .features(count: stored.count)
     let found = try? ledger.results(for: [Digest(of: wanted)]).values.first
     guard let features = found?.features, features.count == stored.count else {
       return try await backend.answer(request, images: images)

@@ -1,23 +1,38 @@
-import BlobStore
-import ChatTemplates
-import Distillation
-import Domain
-import Formats
+import ComdBlobStore
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Locks
-import Tasks
+import ComdLocks
+import ComdTasks
 
 /// A model that answers a task, on any backend.
 actor TaskModel {
+  /// A request about one image, and what came of it.
+  struct Attempt: Sendable {
+    var request: GenerationRequest
+    var reply: GenerationResult
+    /// The model's bias toward each choice, if the answer was corrected for it.
+    var prior: [Double]?
+    /// Nil if the reply is not of the task's type.
+    var answer: TaskAnswer?
+  }
+
+  private enum Prior {
+    case unknown
+    case measuring(Task<[Double]?, any Error>)
+    /// The value is nil if the model has not given the probabilities of the choices.
+    case measured([Double]?)
+  }
+
   nonisolated let task: ImageTask
   nonisolated let backend: any Backend
   private let prompt: TaskPrompt
   private let identity: Digest
   private let calibrates: Bool
   private let reporter: Reporter
-  private var measurement: Task<[Double]?, any Error>?
-  /// The result of the measurement, once there is one.
-  private var measured: [Double]??
+  private var priorState = Prior.unknown
   private var hasWarned = false
   /// The requests that wait for the measurement. It is cancelled only when all of them are.
   private let waiting = Mutex<Set<UUID>>([])
@@ -29,31 +44,33 @@ actor TaskModel {
     _ task: ImageTask, _ prompt: TaskPrompt, identity: Digest, on backend: any Backend,
     calibrates: Bool, _ reporter: Reporter
   ) {
-    (self.task, self.prompt, self.identity) = (task, prompt, identity)
-    (self.backend, self.calibrates, self.reporter) = (backend, calibrates, reporter)
+    self.task = task
+    self.prompt = prompt
+    self.identity = identity
+    self.backend = backend
+    self.calibrates = calibrates
+    self.reporter = reporter
   }
 
   /// - Throws: `ComdError.unanswered`, also for a reply that is not of the task's type.
   nonisolated func answer(_ image: InputImage) async throws -> (
     answer: TaskAnswer, reply: GenerationResult
   ) {
-    let (answer, reply) = try await attempt(image)
-    guard let answer else { throw ComdError(invalid: reply, about: image) }
-    return (answer, reply)
+    let attempt = try await attempt(image)
+    return (try attempt.validAnswer(about: image), attempt.reply)
   }
 
   /// Like `answer`, but the answer is nil if the reply is not of the task's type.
   ///
   /// - Parameter repetition: the request's seed. With a new one, a stored reply is not reused.
-  nonisolated func attempt(_ image: InputImage, repetition: Int = 0) async throws -> (
-    TaskAnswer?, GenerationResult
-  ) {
-    let reply = try await ask(about: image, seed: UInt64(repetition))
+  nonisolated func attempt(_ image: InputImage, repetition: Int = 0) async throws -> Attempt {
+    let request = request(about: image, seed: UInt64(repetition))
+    let reply = try await send(request, about: image)
     // Without probabilities there is nothing to correct, and calibration would be paid for in vain.
     let prior = reply.choiceLogprobs.isEmpty ? nil : try await prior()
     let answer = task.answer(in: reply, prior: prior)
     if answer != nil, reply.choiceLogprobs.isEmpty { await warnOfMissingProbabilities() }
-    return (answer, reply)
+    return Attempt(request: request, reply: reply, prior: prior, answer: answer)
   }
 
   /// Measures a local model's bias, so that its progress is not mixed with that of the answers.
@@ -70,13 +87,19 @@ actor TaskModel {
   /// The model's bias toward each choice, measured when it is first needed.
   private func prior() async throws -> [Double]? {
     guard calibrates, let choices = task.choices else { return nil }
-    if let measured { return measured }
+    let running: Task<[Double]?, any Error>
+    switch priorState {
+    case .measured(let prior):
+      return prior
+    case .measuring(let task) where !task.isCancelled:
+      running = task
+    case .measuring, .unknown:
+      running = Task { try await measurePrior(of: choices) }
+      priorState = .measuring(running)
+    }
     let request = UUID()
     waiting.withLock { _ = $0.insert(request) }
     defer { waiting.withLock { _ = $0.remove(request) } }
-    if measurement?.isCancelled == true { measurement = nil }
-    let running = measurement ?? Task { try await measurePrior(of: choices) }
-    measurement = running
     do {
       let prior = try await withTaskCancellationHandler {
         try await running.value
@@ -86,15 +109,21 @@ actor TaskModel {
           if $0.isEmpty { running.cancel() }
         }
       }
-      measured = .some(prior)
+      priorState = .measured(prior)
       return prior
     } catch {
-      if measurement == running { measurement = nil }
+      if case .measuring(running) = priorState { priorState = .unknown }
       throw error
     }
   }
 
-  private nonisolated func ask(about image: InputImage, seed: UInt64 = 0) async throws
+  private nonisolated func request(about image: InputImage, seed: UInt64) -> GenerationRequest {
+    var request = prompt.request(about: image.digest, to: identity)
+    request.sampling.seed = seed
+    return request
+  }
+
+  private nonisolated func send(_ request: GenerationRequest, about image: InputImage) async throws
     -> GenerationResult
   {
     if prompt.template == .messages {
@@ -103,8 +132,6 @@ actor TaskModel {
         throw ComdError.unanswered("\(error)")
       }
     }
-    var request = prompt.request(about: image.digest, to: identity)
-    request.sampling.seed = seed
     return try await backend.answer(request, images: [image]).result(about: image)
   }
 
@@ -113,7 +140,7 @@ actor TaskModel {
     let logprobs = try await reporter.map(numbers, "calibrating", unit: "images") { [self] number in
       let image = InputImage(priorImage(number).png(), name: "a calibration image")
       do {
-        return try await ask(about: image).choiceLogprobs
+        return try await send(request(about: image, seed: 0), about: image).choiceLogprobs
       } catch ComdError.unanswered(let reason) {
         reporter.warning("no answer about \(reason)")
         return []
@@ -122,6 +149,14 @@ actor TaskModel {
     let prior = choices.prior(from: logprobs)
     if prior == nil { await warnOfMissingProbabilities() }
     return prior
+  }
+}
+
+extension TaskModel.Attempt {
+  /// - Throws: `unanswered` if the reply is not of the task's type.
+  func validAnswer(about image: InputImage) throws(ComdError) -> TaskAnswer {
+    guard let answer else { throw ComdError(invalid: reply, about: image) }
+    return answer
   }
 }
 

@@ -1,9 +1,9 @@
-import BlobStore
-import Domain
-import Executors
-import Formats
+import ComdBlobStore
+import ComdDomain
+import ComdExecutors
+import ComdFormats
 import Foundation
-import JSON
+import ComdJSON
 
 /// A file of labels to which the answers of a fallback are appended. Labels may name only images
 /// below their own folder, so any other image is copied there.
@@ -24,7 +24,9 @@ final class TeacherAnswers {
 
   /// - Parameter keepsImages: also those that are not files. Otherwise their lines have no `image`.
   init(_ path: String, keepsImages: Bool, _ reporter: Reporter) throws {
-    (self.path, self.keepsImages, self.reporter) = (path, keepsImages, reporter)
+    self.path = path
+    self.keepsImages = keepsImages
+    self.reporter = reporter
     try requireRegularOrAbsent("--teacher-answers", path)
     try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
     file = try openToAppend(path, mode: 0o600)
@@ -47,10 +49,13 @@ final class TeacherAnswers {
   func add(_ answer: JSONValue, about image: InputImage) {
     guard !hasStopped, written.insert(image.digest).inserted else { return }
     do {
-      let named =
-        image.path != nil || keepsImages ? [("image", JSONValue.string(try name(of: image)))] : []
-      let members =
-        named + [("answer", answer), ("source", .string("teacher")), ("digest", image.digest.json)]
+      var members: [(String, JSONValue)] = []
+      if image.path != nil || keepsImages {
+        members.append(("image", .string(try name(of: image))))
+      }
+      members.append(("answer", answer))
+      members.append(("source", .string("teacher")))
+      members.append(("digest", image.digest.json))
       try file.appendLine(.members(members), to: path)
     } catch {
       hasStopped = true

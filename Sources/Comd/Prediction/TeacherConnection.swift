@@ -1,16 +1,17 @@
-import BlobStore
-import ChatTemplates
-import CoordinatorRuntime
-import Distillation
-import Domain
-import Endpoints
-import Executors
-import Inference
-import Kernels
-import Settings
-import Store
-import Tasks
-import Transformer
+import ComdRecipes
+import ComdBlobStore
+import ComdChatTemplates
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdEndpoints
+import ComdExecutors
+import ComdInference
+import ComdKernels
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
 
 /// A student's teacher behind a ledger, which is asked as it was in the student's run.
 struct TeacherConnection: Sendable {
@@ -27,32 +28,36 @@ struct TeacherConnection: Sendable {
   /// - Throws: `invalidInput` if the budget is that of a run with another teacher.
   init(
     _ teacher: Teacher, for task: ImageTask, _ card: TaskCard, _ budget: Budget,
-    on compute: Compute,
-    mayBeAway: Bool = false, _ reporter: Reporter
+    on compute: Compute, mayBeAway: Bool = false, _ reporter: Reporter
   ) throws {
     var teacher = teacher
-    teacher.resolution =
-      teacher.resolution ?? card.teacherResolution.map { .pixels($0) } ?? .original
-    let (identity, prompt, backend): (Digest, TaskPrompt, any Backend)
+    let resolutionInRun: TaskSettings.Resolution =
+      card.teacherResolution.map { .pixels($0) } ?? .original
+    teacher.resolution = teacher.resolution ?? resolutionInRun
+    let identity: Digest
+    let prompt: TaskPrompt
+    let backend: any Backend
     if var endpoint = try teacher.endpoint(for: task, mayBeAway: mayBeAway) {
       endpoint.pixelMapping = card.pixelMapping
-      (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
+      identity = endpoint.digest
+      prompt = task.prompt(in: .messages, .f32)
       digest = endpoint.digest
       try Self.compare(digest, named: endpoint.model, with: card, budget.ledger, reporter)
       backend = try budget.client(of: endpoint) { reporter.warning($0) }
     } else {
       var path = try mappedModel(ModelSource.path(of: teacher.model, reporter), card.pixelMapping)
-      path =
-        try teacher.resolution?.teacherSide(for: task).flatMap {
-          try limitedModel(path, toSide: $0)
-        } ?? path
+      if let side = teacher.resolution?.teacherSide(for: task) {
+        path = try limitedModel(path, toSide: side) ?? path
+      }
       digest = try ModelManifest(ofModelAt: path).digest
       try Self.compare(digest, named: teacher.model, with: card, budget.ledger, reporter)
       let precision = defaultPrecision(ofModel: path, allows8Bit: true)
-      (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
+      identity = try Digest(ofModelAt: path)
+      prompt = try task.prompt(forModel: path, precision)
       backend = try LocalBackend(loading: path, precision, on: compute)
     }
-    (ledger, client) = (budget.backend(backend, as: .teacher), backend as? ChatClient)
+    ledger = budget.backend(backend, as: .teacher)
+    client = backend as? ChatClient
     model = TaskModel(
       task, prompt, identity: identity, on: ledger, calibrates: card.teacherCalibration, reporter)
   }

@@ -20,12 +20,15 @@ func lineChart(
   guard let left = all.map(\.x).min(), let right = all.map(\.x).max() else { return "" }
   let frame = ChartFrame(upper: top ?? roundedUp(all.map(\.y).max() ?? 1), tick: tick)
   func x(_ value: Double) -> Double {
-    frame.left + (right > left ? (value - left) / (right - left) : 0.5) * frame.plotWidth
+    let fraction = right > left ? (value - left) / (right - left) : 0.5
+    return frame.left + fraction * frame.plotWidth
   }
   var body = ""
-  var labeled = -Double.infinity
-  for value in Set(all.map(\.x)).sorted() where x(value) - labeled >= 40 {
-    labeled = x(value)
+  var lastLabel: Double?
+  for value in Set(all.map(\.x)).sorted() {
+    // Labels that are closer than this would overlap.
+    if let lastLabel, x(value) - lastLabel < 40 { continue }
+    lastLabel = x(value)
     body += frame.label("\(Int(value))", x: x(value))
   }
   return frame.figure(title, body + frame.draw(lines, x: x), legend: lines.map(\.name))
@@ -41,12 +44,15 @@ func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double
   else { return "" }
   let span = [0.04, 0.08, 0.2, 0.4, 0.6].first { 1 - $0 <= lowest } ?? 1
   let frame = ChartFrame(lower: 1 - span, upper: 1, tick: wholePercent)
+  // The axis extends beyond the slowest and the fastest point by this factor.
+  let padding = 1.2
   func x(_ speed: Double) -> Double {
-    frame.left + log(1.2 * speed / left) / log(1.44 * right / left) * frame.plotWidth
+    let fraction = log(padding * speed / left) / log(padding * padding * right / left)
+    return frame.left + fraction * frame.plotWidth
   }
   var body = frame.draw(lines, x: x)
-  for speed in (-2...8).flatMap({ power in [1, 2, 5].map { $0 * pow(10, Double(power)) } })
-  where (left / 1.2...right * 1.2).contains(speed) {
+  let roundSpeeds = (-2...8).flatMap { power in [1, 2, 5].map { $0 * pow(10, Double(power)) } }
+  for speed in roundSpeeds where (left / padding...right * padding).contains(speed) {
     body += frame.label(String(format: "%g", speed), x: x(speed))
   }
   if let point {
@@ -80,7 +86,10 @@ func barChart(_ title: String, labels: [String], names: [String], values: [[Doub
 
 /// The position of the plot within a chart of 640 × 300 SVG user units.
 private struct ChartFrame {
-  let left = 56.0, right = 624.0, top = 16.0, bottom = 264.0
+  let left = 56.0
+  let right = 624.0
+  let top = 16.0
+  let bottom = 264.0
   /// The ends of the y axis, and how its values are written.
   var lower = 0.0
   let upper: Double
@@ -88,8 +97,9 @@ private struct ChartFrame {
   var plotWidth: Double { right - left }
 
   func y(_ value: Double) -> Double {
-    bottom - (upper > lower ? min(1, max(0, (value - lower) / (upper - lower))) : 0)
-      * (bottom - top)
+    guard upper > lower else { return bottom }
+    let fraction = (value - lower) / (upper - lower)
+    return bottom - min(1, max(0, fraction)) * (bottom - top)
   }
 
   func draw(_ lines: [ChartLine], x: (Double) -> Double) -> String {

@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import Store
+import ComdStore
 
 /// A run's token and time breakdown by model and kind of phase, summed over all iterations.
 struct CostTables {
@@ -15,8 +15,9 @@ struct CostTables {
   init(_ costs: [RunReport.PhaseCost]) {
     for cost in costs {
       let name = String(phaseTitle(cost.phase).prefix { $0 != " " })
-      let place = phases.firstIndex { $0.name == name } ?? phases.count
-      if place == phases.count { phases.append(Phase(name: name)) }
+      let known = phases.firstIndex { $0.name == name }
+      if known == nil { phases.append(Phase(name: name)) }
+      let place = known ?? phases.count - 1
       phases[place].workerSeconds += cost.workerSeconds
       for (role, more) in cost.models { phases[place].models[role, default: WorkCost()] += more }
     }

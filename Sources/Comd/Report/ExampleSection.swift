@@ -1,27 +1,17 @@
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-import Store
+import ComdStore
 
 /// The example sections of a report: the student answers that changed most, the hardest
 /// instructions of the last judged iteration, and a random sample of it. Empty without judgments.
 func exampleSections(_ run: RunExamples) throws -> String {
   let store = try run.store
   guard let iterations = try store.judgedIterations() else { return "" }
-  let (first, last) = (iterations.lowerBound, iterations.upperBound)
-  func find(_ change: (inout ExampleChoice) -> Void) throws -> (
-    examples: [JudgedExample], total: Int
-  ) {
-    var choice = ExampleChoice(iteration: last)
-    change(&choice)
-    return try store.examples(choice)
-  }
-  let hardest = try find { ($0.order, $0.count, $0.difficultOnly) = (.difficulty, 10, true) }
-  let total = try find { ($0.count, $0.countsAll) = (1, true) }.total
-  var random = SeededRandom(seed: 1, "report examples")
-  let places = random.shuffled(Array(0..<total)).prefix(20).sorted()
-  let drawn = try places.flatMap { place in try find { ($0.offset, $0.count) = (place, 1) }.examples
-  }
+  let first = iterations.lowerBound
+  let last = iterations.upperBound
+  let hardest = try hardestExamples(in: store, iteration: last)
+  let drawn = try randomExamples(in: store, iteration: last)
   func answers(_ example: JudgedExample) -> [String] {
     [teacherAnswer(example), studentAnswer(example, "student")]
   }
@@ -38,10 +28,33 @@ func exampleSections(_ run: RunExamples) throws -> String {
     + section("Largest improvements", changed(isWorse: false))
     + section(
       "Hardest instructions in iteration \(last)",
-      hardest.examples.map { article($0, answers: answers($0), run) })
+      hardest.map { article($0, answers: answers($0), run) })
     + section(
       "Random sample of instructions from iteration \(last)",
       drawn.map { article($0, answers: answers($0), run) })
+}
+
+private func hardestExamples(in store: RunStore, iteration: Int) throws -> [JudgedExample] {
+  var choice = ExampleChoice(iteration: iteration)
+  choice.order = .difficulty
+  choice.count = 10
+  choice.difficultOnly = true
+  return try store.examples(choice).examples
+}
+
+/// The seed is fixed, so that a run's report always shows the same examples.
+private func randomExamples(in store: RunStore, iteration: Int) throws -> [JudgedExample] {
+  var single = ExampleChoice(iteration: iteration)
+  single.count = 1
+  var counting = single
+  counting.countsAll = true
+  let total = try store.examples(counting).total
+  var random = SeededRandom(seed: 1, "report examples")
+  let offsets = random.shuffled(Array(0..<total)).prefix(20).sorted()
+  return try offsets.flatMap { offset in
+    single.offset = offset
+    return try store.examples(single).examples
+  }
 }
 
 private func section(_ title: String, _ articles: [String]) -> String {

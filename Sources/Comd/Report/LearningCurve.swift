@@ -1,6 +1,6 @@
-import CoordinatorRuntime
-import Evaluation
-import Store
+import ComdCoordinatorRuntime
+import ComdEvaluation
+import ComdStore
 
 /// Agreement on the validation set against the number of answers so far.
 struct LearningCurve {

@@ -1,6 +1,6 @@
-import Domain
-import Store
-import Tasks
+import ComdDomain
+import ComdStore
+import ComdTasks
 
 /// Finds the numbers of a report that no run writes, and that would trap in arithmetic.
 ///

@@ -1,7 +1,8 @@
-import CoordinatorRuntime
-import Domain
+import ComdRecipes
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-package import Store
+package import ComdStore
 
 /// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
 /// and instructions for reproducing the run.
@@ -146,7 +147,7 @@ private func charts(_ report: RunReport) -> [String] {
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let table = evaluationRun.table(titled: "kind")
   return htmlTable("Accuracy by category, " + displayName(evaluationRun.name), table)
-    + (mayBeChance(table) ? "<p>(?): not statistically significant.</p>" : "")
+    + (evaluationRun.hasInsignificantChange ? "<p>(?): not statistically significant.</p>" : "")
 }
 
 func htmlTable(_ title: String, _ table: Table) -> String {

@@ -1,7 +1,7 @@
-import Domain
-import Evaluation
+import ComdDomain
+import ComdEvaluation
 import Foundation
-package import Store
+package import ComdStore
 
 /// The tables of a run, as text.
 package func reportText(_ report: RunReport) -> String {
@@ -18,7 +18,7 @@ package func reportText(_ report: RunReport) -> String {
   ]
   for set in report.evaluationRuns {
     let table = set.table(titled: "accuracy, " + displayName(set.name))
-    let note = mayBeChance(table) ? "\n(?): not statistically significant" : ""
+    let note = set.hasInsignificantChange ? "\n(?): not statistically significant" : ""
     parts.append(textTable(table.header, table.rows) + note)
   }
   let costs = CostTables(report.costs ?? [])
@@ -81,7 +81,8 @@ func iterationTable(_ report: RunReport) -> Table {
     "difficult", "easy", "requested", "new", "cache",
   ]
   let rows = report.iterations.map { iteration in
-    let (fineTuning, assessment) = (iteration.fineTuning, iteration.assessment)
+    let fineTuning = iteration.fineTuning
+    let assessment = iteration.assessment
     let skipped = report.skipped?.first { $0.phase == "tuning-\(iteration.index)" }?.count ?? 0
     return [
       "\(iteration.index)", number(fineTuning.map { max(0, $0.instructions - skipped) }),
@@ -113,13 +114,13 @@ func truncatedText(_ report: RunReport) -> String? {
 
 /// The judge's accuracy on instructions that have a reference answer in the instruction file.
 func judgeText(_ report: RunReport) -> String? {
-  let tried = report.iterations.compactMap { iteration in
-    iteration.assessment.flatMap { found in
-      found.judgeRight.map { (iteration.index, $0, found.judgeTried ?? 0) }
+  let shares = report.iterations.compactMap { iteration -> String? in
+    guard let assessment = iteration.assessment, let right = assessment.judgeRight else {
+      return nil
     }
+    return "\(percent(right)) of \(assessment.judgeTried ?? 0) after iteration \(iteration.index)"
   }
-  if tried.isEmpty { return nil }
-  let shares = tried.map { "\(percent($1)) of \($2) after iteration \($0)" }
+  if shares.isEmpty { return nil }
   return "judge accuracy on pairs with exactly one correct answer: "
     + shares.joined(separator: ", ")
 }
@@ -142,10 +143,13 @@ extension RunReport.EvaluationRun {
     rows.append(row("95 % CI: ±", evaluations.map { percent($0.margin) }, change: ""))
     return (row(title, names, change: "change"), rows)
   }
-}
 
-/// Whether a table of accuracies has a change that is not statistically significant.
-func mayBeChance(_ table: Table) -> Bool { table.rows.joined().contains { $0.hasSuffix("(?)") } }
+  /// Whether `table` has a change that is not statistically significant.
+  var hasInsignificantChange: Bool {
+    let changes = categories.map { change($0) } + [change(nil)]
+    return changes.contains { $0?.isInsignificant == true }
+  }
+}
 
 func workerTable(_ workers: [RunReport.Worker]) -> Table {
   (
@@ -164,8 +168,10 @@ func timeText(_ time: Date?) -> String { time?.formatted(.iso8601) ?? "–" }
 
 /// The reasons why records were skipped, the most frequent first.
 package func reasonsText(_ reasons: [String: Int]) -> String {
-  reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
-    .map { "\($0.value) \(displayName($0.key))" }.joined(separator: ", ")
+  let mostFrequentFirst = reasons.sorted { first, second in
+    first.value == second.value ? first.key < second.key : first.value > second.value
+  }
+  return mostFrequentFirst.map { "\($0.value) \(displayName($0.key))" }.joined(separator: ", ")
 }
 
 /// Job counts by outcome.

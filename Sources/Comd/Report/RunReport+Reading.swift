@@ -1,8 +1,8 @@
-import CoordinatorRuntime
-import Domain
-import Evaluation
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdEvaluation
 import Foundation
-package import Store
+package import ComdStore
 
 extension RunReport.Evaluation {
   /// Half the width of the accuracy's 95 % confidence interval.
@@ -27,13 +27,18 @@ struct ScoreChange {
   var mayBeChance: Bool {
     guard let items, items > 0 else { return false }
     let mean = (before + after) / 2
-    return abs(after - before) <= 2 * (2 * mean * (1 - mean) / Double(items)).squareRoot()
+    let standardError = (2 * mean * (1 - mean) / Double(items)).squareRoot()
+    return abs(after - before) <= 2 * standardError
   }
+
+  /// Whether there is a change, and it may be chance.
+  var isInsignificant: Bool { after != before && mayBeChance }
 
   /// In percentage points.
   var text: String {
+    if after == before { return "same" }
     let points = String(format: "%+.1f", (after - before) * 100)
-    return after == before ? "same" : points + (mayBeChance ? " (?)" : "")
+    return isInsignificant ? points + " (?)" : points
   }
 }
 

@@ -1,8 +1,9 @@
-import CoordinatorRuntime
-import Domain
+import ComdRecipes
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-import Settings
-package import Store
+import ComdSettings
+package import ComdStore
 
 // `comd label` and `comd review` send requests after the coordinator has written its last report.
 

@@ -1,7 +1,7 @@
-import Domain
-import Store
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdDomain
+import ComdStore
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 import Foundation
 
 /// One sentence each on a run's training data, accuracy and cost, where available.
@@ -17,14 +17,18 @@ private func work(_ report: RunReport) -> String? {
   let fineTunings = iterations.compactMap(\.fineTuning)
   if fineTunings.isEmpty { return nil }
   // An iteration may train on earlier instructions again; its pool has only the new ones.
-  let questions = zip(iterations, fineTunings).reduce(0) {
-    $0 + min($1.0.pools?.tuning ?? .max, $1.1.instructions)
+  var instructions = 0
+  for (iteration, fineTuning) in zip(iterations, fineTunings) {
+    let poolSize = iteration.pools?.tuning ?? fineTuning.instructions
+    instructions += min(poolSize, fineTuning.instructions)
   }
-  let new = questions - fineTunings[0].instructions
-  return (report.finished == false ? "So far, the student" : "The student")
-    + " was fine-tuned on the teacher's answers to \(grouped(questions)) instructions in "
-    + "\(fineTunings.count) \(fineTunings.count == 1 ? "iteration" : "iterations")"
-    + (new > 0 ? "; \(grouped(new)) of them were generated during the run." : ".")
+  let generated = instructions - fineTunings[0].instructions
+  let subject = report.finished == false ? "So far, the student" : "The student"
+  let noun = fineTunings.count == 1 ? "iteration" : "iterations"
+  let ending =
+    generated > 0 ? "; \(grouped(generated)) of them were generated during the run." : "."
+  return "\(subject) was fine-tuned on the teacher's answers to \(grouped(instructions)) "
+    + "instructions in \(fineTunings.count) \(noun)\(ending)"
 }
 
 private func result(_ report: RunReport) -> String? {
@@ -37,11 +41,10 @@ private func result(_ report: RunReport) -> String? {
   let questions = saved.items.map { " (\(grouped($0)) questions)" } ?? ""
   let margin = saved.margin.map { " (± \(percent($0)))" } ?? ""
   let teacher = set.baselines.first { $0.subject == "teacher" }
-  return "Accuracy on \(set.name)\(questions) is "
-    + "\(percent(saved.accuracy))\(margin); "
-    + (first.iteration == 0 ? "before fine-tuning" : "after iteration \(first.iteration)")
-    + " it was \(percent(first.evaluation.accuracy))"
-    + (teacher.map { ", and the teacher scores \(percent($0.accuracy))." } ?? ".")
+  let earlier = first.iteration == 0 ? "before fine-tuning" : "after iteration \(first.iteration)"
+  let ending = teacher.map { ", and the teacher scores \(percent($0.accuracy))." } ?? "."
+  return "Accuracy on \(set.name)\(questions) is \(percent(saved.accuracy))\(margin); \(earlier) "
+    + "it was \(percent(first.evaluation.accuracy))\(ending)"
 }
 
 /// Which student is saved, and how its agreement with the teacher changed; nil without a

@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import Tasks
+import ComdTasks
 
 extension Verdict {
   /// The first sections of a task's report page.

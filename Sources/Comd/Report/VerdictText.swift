@@ -1,10 +1,10 @@
-import CoordinatorCore
+import ComdCoordinatorCore
 import Foundation
-import Locations
-import Settings
-package import Store
-import Tasks
-import Transformer
+import ComdLocations
+import ComdSettings
+package import ComdStore
+import ComdTasks
+import ComdTransformer
 
 /// What a run prints when it ends. For a task, that is the verdict, and where the student is.
 package func resultText(_ report: RunReport) -> String {
@@ -56,12 +56,12 @@ extension Verdict {
         "The two agree on \(text(agreement.student)) of the validation images.",
       ]
     }
+    let bar =
+      restsOnLabels
+      ? "" : "; without labels, all of that interval has to reach \(percent(agreementMin))"
     var all = [
       "It agrees with the teacher on \(text(agreement.student)) of \(agreement.student.total) "
-        + "validation images"
-        + (restsOnLabels
-          ? "."
-          : "; without labels, all of that interval has to reach \(percent(agreementMin)).")
+        + "validation images\(bar)."
     ]
     if let effective = agreement.student.effective {
       all.append(
@@ -81,20 +81,7 @@ extension Verdict {
           + "which agrees on \(percent(agreement.majority.value)).")
     }
     all += reservations + cautions + reviewSentences
-    if let accuracy {
-      let points = 100 * (accuracy.student.value - accuracy.teacher.value)
-      let (low, high) = (100 * accuracy.difference.lowerBound, 100 * accuracy.difference.upperBound)
-      all.append(
-        "On \(accuracy.student.total) labeled images, its accuracy is "
-          + "\(percent(accuracy.student.value)) "
-          + "and the teacher's \(percent(accuracy.teacher.value)) "
-          + String(format: "(%+.1f points, from %+.1f to %+.1f); ", points, low, high)
-          + (restsOnLabels
-            ? "a loss of up to \(allowedLoss) counts as good enough."
-            : accuracy.isRepresentative
-              ? "\(Self.labelsMin) labels are needed to judge by them."
-              : "they look like corrections, not a random sample, so they decide nothing."))
-    }
+    if let accuracySentence { all.append(accuracySentence) }
     if outcome == .goodEnough, restsOnLabels, let accuracy,
       accuracy.difference.lowerBound < -accuracyLossMax
     {
@@ -118,11 +105,47 @@ extension Verdict {
     return all
   }
 
+  /// Compares both models on the human labels, and says what those decide.
+  private var accuracySentence: String? {
+    guard let accuracy else { return nil }
+    let points = 100 * (accuracy.student.value - accuracy.teacher.value)
+    let low = 100 * accuracy.difference.lowerBound
+    let high = 100 * accuracy.difference.upperBound
+    let difference = String(format: "%+.1f points, from %+.1f to %+.1f", points, low, high)
+    let meaning =
+      if restsOnLabels {
+        "a loss of up to \(allowedLoss) counts as good enough."
+      } else if accuracy.isRepresentative {
+        "\(Self.labelsMin) labels are needed to judge by them."
+      } else {
+        "they look like corrections, not a random sample, so they decide nothing."
+      }
+    return "On \(accuracy.student.total) labeled images, its accuracy is "
+      + "\(percent(accuracy.student.value)) and the teacher's \(percent(accuracy.teacher.value)) "
+      + "(\(difference)); \(meaning)"
+  }
+
   private var allowedLoss: String { String(format: "%g points", 100 * accuracyLossMax) }
 
+  /// Whether neither labels nor a review have decided, so that only the agreement counts.
+  private var restsOnAgreement: Bool { !restsOnLabels && !restsOnReview }
+
   var advice: [String] {
+    if outcome == .goodEnough { return adviceOnTraining + adviceOnWeakClasses }
+    var all = adviceOnTraining + adviceOnImproving + adviceOnDeciding
+    // The advice for a classifier has the whole command.
+    if classifier == nil {
+      all.append(
+        "Give the next run another --dir and --results-from this one: no answer is paid for twice.")
+    }
+    return all
+  }
+
+  /// Faults of the training that matter whatever the outcome.
+  private var adviceOnTraining: [String] {
     var all: [String] = []
-    if 20 * (unmeasuredImages ?? 0) > agreement.student.total {
+    let hasManyUnanswered = 20 * (unmeasuredImages ?? 0) > agreement.student.total
+    if hasManyUnanswered {
       all.append(
         "The student has not learned the images that the teacher did not answer, and they may be "
           + "of one kind. Its replies are in the run's folder `skipped`. Change the prompt, or "
@@ -133,74 +156,78 @@ extension Verdict {
         "The frozen encoder was better, with \(percent(frozen.value)): lower --learning-rate, or "
           + "keep it with `\(classifier.rerun) --student \(shellWord(classifier.chosen.student))`")
     }
-    let examples =
-      classes.map { ($0.name, $0.examples ?? 0) } + (tags ?? []).map { ($0.name, $0.examples) }
-    let rare = examples.filter { $0.1 < Self.examplesMin }.sorted { $0.1 < $1.1 }
+    var examples: [(name: String, count: Int)] = classes.map { ($0.name, $0.examples ?? 0) }
+    for tag in tags ?? [] { examples.append((tag.name, tag.examples)) }
+    let rare = examples.filter { $0.count < Self.examplesMin }.sorted { $0.count < $1.count }
     if !rare.isEmpty {
-      let names = rare.prefix(Self.rowsMax).map { name, count in "\(name) (\(count))" }
+      var names = rare.prefix(Self.rowsMax).map { name, count in "\(name) (\(count))" }
+      if rare.count > names.count { names.append("…") }
       all.append(
         "These classes have fewer than \(Self.examplesMin) training images, too few to trust the "
-          + "student on them: "
-          + names.joined(separator: ", ") + (rare.count > names.count ? ", …" : "")
-          + ". Add images of them.")
+          + "student on them: \(names.joined(separator: ", ")). Add images of them.")
     }
+    return all
+  }
+
+  private var adviceOnWeakClasses: [String] {
     let weak = classes.filter { $0.student.interval.upperBound < agreementMin }
-    if outcome == .goodEnough {
-      if weak.isEmpty || restsOnLabels || restsOnReview { return all }
-      let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
-      return all + [
-        "It often disagrees where the teacher answers " + names.joined(separator: ", ")
-          + ". If these classes matter, look at the disagreements in report.html."
-      ]
-    }
+    guard restsOnAgreement, !weak.isEmpty else { return [] }
+    let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
+    return [
+      "It often disagrees where the teacher answers " + names.joined(separator: ", ")
+        + ". If these classes matter, look at the disagreements in report.html."
+    ]
+  }
+
+  private var adviceOnImproving: [String] {
+    var all: [String] = []
     if agreement.majority.value >= max(agreementMin, Self.defaultTarget) {
       all.append(
         "The teacher nearly always gives the same answer. If that is wrong, change the prompt and "
           + "check it with --preview; otherwise add images that have other answers.")
     }
-    if let fullResolution {
-      all.append(
-        "The student was shrunk from \(fullResolution) pixels. `--resolution auto` measures "
-          + "whether the task needs more."
-      )
-    }
     if let side = input?.nextSide {
       all.append("The largest input that was tried was the best: try --resolution \(side).")
     }
-    if let rate = ([agreement] + fields).compactMap(\.characterErrorRate).min(), rate > 0,
-      rate < 0.25
-    {
+    let errorRates = ([agreement] + fields).compactMap(\.characterErrorRate)
+    if let lowest = errorRates.min(), lowest > 0, lowest < 0.25 {
       all.append(
         "If the task is only to transcribe printed text, an OCR engine is likely to be more "
           + "accurate, and much faster: see docs/tasks.md.")
     }
-    all.append(
-      unusedImages > 0
-        ? "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
-          + "--max-teacher-requests."
-        : "It had \(trainingImages) training images: add more.")
-    all +=
-      classifier.map(nextStudents) ?? [
-        "If that does not help, try a larger --student, which is slower."
-      ]
-    if !restsOnLabels, !restsOnReview,
-      moreImages != nil || agreement.student.total < Self.labelsMin
-    {
+    if unusedImages > 0 {
+      all.append(
+        "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
+          + "--max-teacher-requests.")
+    } else {
+      all.append("It had \(trainingImages) training images: add more.")
+    }
+    if let classifier {
+      all += nextStudents(after: classifier)
+    } else {
+      all.append("If that does not help, try a larger --student, which is slower.")
+    }
+    return all
+  }
+
+  /// How to get the evidence for a clearer verdict.
+  private var adviceOnDeciding: [String] {
+    guard restsOnAgreement else { return [] }
+    var all: [String] = []
+    let hasEnoughToLabel = agreement.student.total >= Self.labelsMin
+    if moreImages != nil || !hasEnoughToLabel {
       let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
       all.append(
         "To decide, give the next run more images and requests, and --validation-size \(size).")
     }
-    if !restsOnLabels, !restsOnReview, agreement.student.total >= Self.labelsMin {
+    if hasEnoughToLabel {
       all.append(
         "Where they disagree, the teacher may be the one that is wrong: `comd review` with the "
           + "run's folder lets you decide. To measure both accuracies, fill in `label` in the "
           + "first \(Self.labelsMin) or more rows of the run's review.csv, and pass it as --labels."
       )
     }
-    if classifier != nil { return all }
-    return all + [
-      "Give the next run another --dir and --results-from this one: no answer is paid for twice."
-    ]
+    return all
   }
 
   /// The commands for other students on the same answers, the cheapest first.
@@ -226,58 +253,57 @@ extension Verdict {
 
   /// What the run has saved, and the notes.
   var remarks: [String] {
-    let other = classifier.flatMap {
-      $0.trials.count > 1
-        ? "For another student of those tried, without new requests: `\($0.rerun) --student NAME`"
-        : nil
+    var all = [paybackSentence, slownessSentence].compactMap(\.self) + notes
+    if let classifier, classifier.trials.count > 1 {
+      all.append(
+        "For another student of those tried, without new requests: "
+          + "`\(classifier.rerun) --student NAME`")
     }
-    let notes = notes + [other].compactMap(\.self)
-    guard let teacher else { return notes }
-    let speedup = (student?.imagesPerSecond ?? .infinity) / (teacher.imagesPerSecond ?? 0)
-    let slow =
-      speedup <= 1
-      ? "The student is not faster than the teacher."
-      : speedup < 2 && !teacher.isEndpoint
-        ? "The student is less than twice as fast as the teacher." : nil
-    let shrinking = input?.shrinking.map {
-      "The task may need only half the resolution. With `--resolution "
-        + "\($0.input.name)`, the student would take \(short($0.input.gigaflops)) GFLOP an image "
-        + "instead of \(short(input?.chosen?.gigaflops ?? 0)). Training it takes roughly "
-        + "\(clock($0.seconds)), which is repaid after \(grouped($0.breakEvenImages)) images. "
-        + "Shrinking can cost accuracy, so compare the two verdicts."
-    }
-    let payback =
-      breakEvenImages.map {
-        "After \(grouped($0)) images, the student has saved "
-          + (teacher.isEndpoint ? "as many requests" : "as much compute") + " as the run took."
-      }
-    // A slow student is not worth improving, so its speed matters whatever the outcome.
+    return all
+  }
+
+  private var paybackSentence: String? {
     let isUsable = outcome == .goodEnough || outcome == .needsFallback
-    return [isUsable ? payback : nil, slow, shrinking].compactMap(\.self) + notes
+    guard isUsable, let teacher, let breakEvenImages else { return nil }
+    let saving = teacher.isEndpoint ? "as many requests" : "as much compute"
+    return
+      "After \(grouped(breakEvenImages)) images, the student has saved \(saving) as the run took."
+  }
+
+  /// A slow student is not worth improving, so its speed matters whatever the outcome.
+  private var slownessSentence: String? {
+    guard let teacher, let teacherSpeed = teacher.imagesPerSecond,
+      let studentSpeed = student?.imagesPerSecond
+    else { return nil }
+    let speedup = studentSpeed / teacherSpeed
+    if speedup <= 1 { return "The student is not faster than the teacher." }
+    if speedup < 2, !teacher.isEndpoint {
+      return "The student is less than twice as fast as the teacher."
+    }
+    return nil
   }
 
   /// - Parameter rowsMax: of more classes, those with the lowest agreement are shown.
   func agreementTable(rowsMax: Int = .max) -> Table {
     var parts = classes + fields
     if parts.count > rowsMax {
-      parts = Array(
-        parts.filter { $0.student.total > 0 }.sorted { $0.student.value < $1.student.value }.prefix(
-          rowsMax))
+      let measured = parts.filter { $0.student.total > 0 }
+      parts = Array(measured.sorted { $0.student.value < $1.student.value }.prefix(rowsMax))
     }
     func cell(_ share: Proportion) -> String { share.total == 0 ? "–" : percent(share.value) }
     let isText = ([agreement] + parts).contains { $0.characterErrorRate != nil }
-    let rows = ([agreement] + parts).map {
-      [
-        shortened($0.name), "\($0.student.total)", text($0.student), $0.untrained.map(cell),
-        cell($0.majority), isText ? $0.characterErrorRate.map { percent($0) } ?? "–" : nil,
-      ].compactMap(\.self)
+    let rows = ([agreement] + parts).map { part in
+      var row = [shortened(part.name), "\(part.student.total)", text(part.student)]
+      if let untrained = part.untrained { row.append(cell(untrained)) }
+      row.append(cell(part.majority))
+      if isText { row.append(part.characterErrorRate.map { percent($0) } ?? "–") }
+      return row
     }
-    let header = [
-      "agreement", "images", "student (95 % interval)",
-      agreement.untrained.map { _ in "before fine-tuning" }, "majority answer",
-      isText ? "character error rate" : nil,
-    ]
-    return (header.compactMap(\.self), rows)
+    var header = ["agreement", "images", "student (95 % interval)"]
+    if agreement.untrained != nil { header.append("before fine-tuning") }
+    header.append("majority answer")
+    if isText { header.append("character error rate") }
+    return (header, rows)
   }
 
   /// - Parameter rowsMax: of more tags, those with the most errors are shown.
@@ -384,6 +410,8 @@ func shortened(_ text: String) -> String { text.count > 60 ? text.prefix(59) + "
 /// Both texts, shortened so that their first difference is seen.
 func excerpts(whereDiffering a: String, _ b: String) -> [String] {
   let common = zip(a, b).prefix { $0 == $1 }.count
-  let skipped = common > 45 && max(a.count, b.count) > 60 ? common - 20 : 0
-  return [a, b].map { shortened((skipped > 0 ? "…" : "") + $0.dropFirst(skipped)) }
+  let wouldHideDifference = common > 45 && max(a.count, b.count) > 60
+  guard wouldHideDifference else { return [shortened(a), shortened(b)] }
+  let context = 20
+  return [a, b].map { shortened("…" + $0.dropFirst(common - context)) }
 }

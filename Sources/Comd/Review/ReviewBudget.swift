@@ -1,14 +1,15 @@
-import CoordinatorRuntime
-import Domain
-import Settings
-import Store
+import ComdRecipes
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdSettings
+import ComdStore
 
 /// What a review may ask of the teacher: what the run's budget and request limit leave, unless the
 /// user allows more.
 struct ReviewBudget {
   /// The most further images if the user names no number.
   static let defaultImages = 500
-  /// Requests that are kept for probes and retries.
+  /// At least this many requests are kept for endpoint checks and retries.
   private static let spareRequests = 8
 
   /// With the run's price and budget, unless it has its own.
@@ -27,7 +28,8 @@ struct ReviewBudget {
     var run = try TeacherLimits(of: store)
     let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
     var images = max(0, (limit ?? Self.defaultImages) - drawn)
-    var requestsMax = sent + images + max(Self.spareRequests, images / 25)
+    let spare = max(Self.spareRequests, images / 25)
+    var requestsMax = sent + images + spare
     // The ledger counts no requests to a local model, and they cost nothing.
     if teacher.isEndpoint {
       if teacher.price != nil, teacher.price != run.price {
@@ -35,10 +37,11 @@ struct ReviewBudget {
         try store.setValue(TeacherLimits.fact, run)
       }
       teacher.price = run.price
-      teacher.budget = teacher.budget ?? run.price.flatMap { _ in run.budget }
+      if teacher.budget == nil, run.price != nil { teacher.budget = run.budget }
       if limit == nil, let shared = run.maxRequests {
         requestsMax = min(requestsMax, shared)
-        images = min(images, max(0, shared - sent - Self.spareRequests))
+        let requestsLeft = max(0, shared - sent - Self.spareRequests)
+        images = min(images, requestsLeft)
       }
     }
     self.teacher = teacher

@@ -1,9 +1,9 @@
-import BlobStore
-import Datasets
-import Domain
-import Formats
-import RecipeFiles
-import Tasks
+import ComdBlobStore
+import ComdDatasets
+import ComdDomain
+import ComdFormats
+import ComdRecipes
+import ComdTasks
 
 /// Chooses the further images of a review: random ones that are independent of the run's images,
 /// and of each other. Another frame of a training scene would measure the student's memory.
@@ -45,10 +45,10 @@ struct ReviewCandidates: Sendable {
       let part = Array(sortedNames[start...].prefix(Self.partSize))
       let thumbnails = try await self.read(part).map { $0?.thumbnail }
       unreadable += thumbnails.count { $0 == nil }
-      let new = (run.grouping ?? .auto).newImages(
-        among: candidates.map { ($0.image.name, $0.thumbnail) },
-        beside: zip(part, thumbnails).map { ($0, $1) } + moved.map { ($0.image.name, $0.thumbnail) }
-      )
+      let knownImages = Array(zip(part, thumbnails)) + moved.map { ($0.image.name, $0.thumbnail) }
+      let grouping = run.grouping ?? .auto
+      let new = grouping.newImages(
+        among: candidates.map { ($0.image.name, $0.thumbnail) }, beside: knownImages)
       let kept = Set(new)
       candidates.removeAll { !kept.contains($0.image.name) }
     }
@@ -68,7 +68,7 @@ struct ReviewCandidates: Sendable {
 
   /// - Returns: nil for a file that is not a readable image.
   private func read(_ names: [String]) async throws -> [Candidate?] {
-    try await Reporter { _ in }.map(names, "", unit: "") {
+    try await mapConcurrently(names) {
       [folder = run.folder, pixelMapping] name -> Candidate? in
       try Task.checkCancellation()
       guard var image = try? InputImage(file: name.hasPrefix("/") ? name : folder + "/" + name),

@@ -1,5 +1,5 @@
-import RecipeFiles
-import Tasks
+import ComdRecipes
+import ComdTasks
 
 /// What the page of `comd review` sends when a key decides an image.
 struct ReviewOrder: Decodable {

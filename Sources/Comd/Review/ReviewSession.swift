@@ -1,12 +1,12 @@
-import BlobStore
-import CoordinatorRuntime
-import Domain
-import Executors
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdExecutors
 package import Foundation
-import Locations
-import RecipeFiles
-import Store
-import Tasks
+import ComdLocations
+import ComdRecipes
+import ComdStore
+import ComdTasks
 
 /// `comd review`: a person decides where a run's student and its teacher disagree, and the verdict
 /// follows. It holds the run's lock.
@@ -38,8 +38,17 @@ package actor ReviewSession {
     var result: [String]
   }
 
-  /// Images are drawn in rounds of this many, until as many disagreements wait.
-  private static let (round, ahead) = (8, 4)
+  /// An image that was drawn, and the teacher's attempt if its answer is valid and complete.
+  private struct DrawnImage: Sendable {
+    var image: RunAnswers.Image
+    var attempt: TaskModel.Attempt?
+  }
+
+  private static let imagesPerRound = 8
+  /// No round is drawn while this many disagreements wait for a decision.
+  private static let waitingMax = 4
+  /// The rounds that each request of the page allows.
+  private static let roundsPerRequest = 4
 
   private let folder: String
   private let store: RunStore
@@ -49,7 +58,9 @@ package actor ReviewSession {
   private let reporter: Reporter
   private var report: RunReport
   private var state: ReviewState
-  private var (mayDraw, wantsSuspects, isPublished) = (false, false, true)
+  private var mayDraw = false
+  private var wantsSuspects = false
+  private var isPublished = true
   /// How many more rounds may be drawn. Each request of the page allows a few, so that the teacher
   /// is not asked while nobody is there.
   private var roundsAllowed = 0
@@ -67,13 +78,19 @@ package actor ReviewSession {
     guard let answers = try RunAnswers.read(from: store) else {
       throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")
     }
-    state = try ReviewState(run: folder)
+    state = try ReviewState(of: store, answers, task)
     self.task = task.knowingWords(of: answers.validation.compactMap(\.teacher))
-    (self.folder, self.answers, self.card, self.reporter) = (folder, answers, card, reporter)
+    self.folder = folder
+    self.answers = answers
+    self.card = card
+    self.reporter = reporter
   }
 
+  /// Releases the run's lock. The session cannot be used afterwards.
+  package nonisolated func close() { store.close() }
+
   private var review: Verdict.Review {
-    var review = Verdict.Review(task, state.sample(of: answers, task).map(\.1))
+    var review = Verdict.Review(task, state.sample(of: answers, task).map(\.answers))
     let hasDrawnImages = review.images > answers.validation.count { $0.teacher != nil }
     let hasSelectedImages = answers.hasSelectedImages ?? (report.iterations.count > 1)
     if hasDrawnImages, hasSelectedImages { review.favorsStudent = true }
@@ -128,28 +145,32 @@ package actor ReviewSession {
         thumbnail(file.read(), name: image.name, mapping: card.pixelMapping, edge: 1_280))
     default: return nil
     }
-    roundsAllowed = 4
+    roundsAllowed = Self.roundsPerRequest
+    return try JSONEncoder().encode(page(amongSuspects: amongSuspects))
+  }
+
+  private func page(amongSuspects: Bool) -> Page {
     let waiting = open(amongSuspects: amongSuspects)
     let item = waiting.first.map { image in
       let both = [image.teacher ?? "", image.student ?? ""]
       return Page.Item(
         id: image.digest.hex, answers: image.showsTeacherFirst ? both : both.reversed())
     }
-    return try JSONEncoder().encode(
-      Page(
-        prompt: task.prompt, choices: task.choices?.names, isDocument: task.schema != nil,
-        allowsBoth: task.allowsSeveralAnswers, item: item,
-        decided: state.decisions.count, open: waiting.count,
-        isBusy: amongSuspects ? state.suspects == nil : mayDraw,
-        isClear: review.better != nil, result: result))
+    return Page(
+      prompt: task.prompt, choices: task.choices?.names, isDocument: task.schema != nil,
+      allowsBoth: task.allowsSeveralAnswers, item: item,
+      decided: state.decisions.count, open: waiting.count,
+      isBusy: amongSuspects ? state.suspects == nil : mayDraw,
+      isClear: review.better != nil, result: result)
   }
 
   /// The state in memory changes only once it is on disk.
   private func change(_ edit: (inout ReviewState) -> Void) throws {
     var next = state
     edit(&next)
-    try write(JSONEncoder().encode(next), toFile: folder + "/review.json")
-    (state, isPublished) = (next, false)
+    try next.save(in: folder)
+    state = next
+    isPublished = false
     try write(state.labels(task), toFile: folder + "/review-labels.jsonl")
   }
 
@@ -213,7 +234,7 @@ package actor ReviewSession {
   private func predictor() throws -> Predictor {
     if let student { return student }
     let plan = try PredictionPlan(
-      student: folder + "/student", options: InferenceOptions(), fallback: nil, Reporter { _ in })
+      student: folder + "/student", options: InferenceOptions(), fallback: nil, .silent)
     let backend = try plan.load()
     let predictor = try plan.predictor(on: plan.withStoredFeatures(backend) ?? backend)
     student = predictor
@@ -246,31 +267,56 @@ package actor ReviewSession {
   }
 
   private func draw(_ images: [InputImage], from teacher: TaskModel) async throws {
-    let (student, reporter) = (try predictor(), reporter)
-    for start in stride(from: 0, to: images.count, by: Self.round) {
-      // Once the result is clear, only a person who continues causes requests.
-      while roundsAllowed == 0 || open().count >= (review.better == nil ? Self.ahead : 1) {
-        try await Task.sleep(for: .milliseconds(200))
-      }
+    let student = try predictor()
+    var referenced = ReferencedAnswers(in: store.ledger, task: task)
+    for start in stride(from: 0, to: images.count, by: Self.imagesPerRound) {
+      while !needsRound { try await Task.sleep(for: .milliseconds(200)) }
       roundsAllowed -= 1
-      let drawn = try await Reporter { _ in }.map(
-        Array(images[start...].prefix(Self.round)), "", unit: ""
-      ) { image in
-        var row = RunAnswers.Image(name: image.name, digest: image.digest)
-        do {
-          let answer = try await teacher.answer(image).answer
-          // A choice or a document is complete even at the token limit.
-          let isTruncated = answer.isTruncated && teacher.task.answer == .text
-          if isTruncated { row.isIncomplete = true } else { row.teacher = answer.text }
-          row.student = try? await student.predict(image).get().answer
-          try Task.checkCancellation()
-        } catch ComdError.unanswered(let problem) {
-          reporter.warning("skipped \(problem)")
-        }
-        return row
+      let round = Array(images[start...].prefix(Self.imagesPerRound))
+      let drawn = try await mapConcurrently(round) { image in
+        try await self.ask(teacher, and: student, about: image)
       }
-      try change { $0.drawn += drawn }
+      var references = state.references
+      for one in drawn {
+        guard let attempt = one.attempt else { continue }
+        references[one.image.digest.hex] = try referenced.reference(to: attempt)
+      }
+      try change {
+        $0.drawn += drawn.map(\.image)
+        $0.references = references
+      }
     }
+  }
+
+  private var needsRound: Bool {
+    guard roundsAllowed > 0 else { return false }
+    // Once the result is clear, only a person who continues causes requests.
+    let isClear = review.better != nil
+    return open().count < (isClear ? 1 : Self.waitingMax)
+  }
+
+  private nonisolated func ask(
+    _ teacher: TaskModel, and student: Predictor, about input: InputImage
+  )
+    async throws -> DrawnImage
+  {
+    var drawn = DrawnImage(image: RunAnswers.Image(name: input.name, digest: input.digest))
+    do {
+      let attempt = try await teacher.attempt(input)
+      let answer = try attempt.validAnswer(about: input)
+      // A choice or a document is complete even at the token limit.
+      if answer.isTruncated, teacher.task.answer == .text {
+        drawn.image.isIncomplete = true
+      } else {
+        drawn.image.teacher = answer.text
+        drawn.attempt = attempt
+      }
+      drawn.image.student = try? await student.predict(input).get().answer
+      try Task.checkCancellation()
+    } catch ComdError.unanswered(let problem) {
+      reporter.warning("skipped \(problem)")
+    }
+    return drawn
   }
 
   private func findSuspects() async throws {
@@ -289,13 +335,13 @@ package actor ReviewSession {
       return try? await student.predict(image).get()
     }
     try Task.checkCancellation()
-    let suspects = zip(images, predictions).compactMap {
-      image, prediction -> (Double, RunAnswers.Image)? in
-      guard let prediction, !task.agree(prediction.answer, image.teacher ?? "") else { return nil }
-      var image = image
+    var suspects: [(image: RunAnswers.Image, confidence: Double)] = []
+    for (var image, prediction) in zip(images, predictions) {
+      guard let prediction, !task.agree(prediction.answer, image.teacher ?? "") else { continue }
       image.student = prediction.answer
-      return (prediction.confidence ?? 0, image)
+      suspects.append((image, prediction.confidence ?? 0))
     }
-    try change { $0.suspects = suspects.sorted { $0.0 > $1.0 }.map(\.1) }
+    suspects.sort { $0.confidence > $1.confidence }
+    try change { $0.suspects = suspects.map(\.image) }
   }
 }

@@ -1,10 +1,13 @@
-import Domain
+import ComdDomain
 import Foundation
-import JSON
-import RecipeFiles
-import Tasks
+import ComdJSON
+import ComdRecipes
+import ComdStore
+import ComdTasks
 
 /// What `comd review` has drawn and what has been decided: `review.json` in the run's folder.
+///
+/// The file has none of the teacher's answers. They are read from the run's ledger.
 struct ReviewState: Codable, Sendable {
   struct Decision: Codable, Sendable {
     var image: RunAnswers.Image
@@ -16,13 +19,16 @@ struct ReviewState: Codable, Sendable {
     var cannotTell: Bool?
 
     var finding: Verdict.Review.Decision {
-      if cannotTell ?? (teacherIsRight && studentIsRight) { return .cannotTell }
+      let bothAreRight = teacherIsRight && studentIsRight
+      if cannotTell ?? bothAreRight { return .cannotTell }
       return .init(teacherIsRight: teacherIsRight, studentIsRight: studentIsRight)
     }
   }
 
   /// Random images beyond the validation set, in the order in which they were drawn.
   var drawn: [RunAnswers.Image] = []
+  /// Where the teacher's answers about the drawn images are, by the image's digest in hexadecimal.
+  var references: [String: AnswerReference] = [:]
   /// The other images on which the models disagree, the student's most confident answer first. Nil
   /// until they are asked for.
   var suspects: [RunAnswers.Image]?
@@ -30,9 +36,9 @@ struct ReviewState: Codable, Sendable {
   var decisions: [Decision] = []
 
   /// The random sample. A label that the run was given is a decision, too.
-  func sample(of run: RunAnswers, _ task: ImageTask) -> [(
-    image: RunAnswers.Image, Verdict.Review.Image
-  )] {
+  func sample(of run: RunAnswers, _ task: ImageTask)
+    -> [(image: RunAnswers.Image, answers: Verdict.Review.Image)]
+  {
     let decided = Dictionary(decisions.map { ($0.image.digest, $0.finding) }) { $1 }
     return (run.validation + drawn).compactMap { image in
       guard let teacher = image.teacher else { return nil }
@@ -52,10 +58,10 @@ struct ReviewState: Codable, Sendable {
       let decided = Set(decisions.map(\.image.digest))
       return (suspects ?? []).filter { !decided.contains($0.digest) }
     }
-    return sample(of: run, task).filter {
-      $1.decision == nil && !task.agree($1.teacher, $1.student)
+    let undecided = sample(of: run, task).filter { _, answers in
+      answers.decision == nil && !task.agree(answers.teacher, answers.student)
     }
-    .map(\.image)
+    return undecided.map(\.image)
   }
 
   /// The decisions as a file for `--labels`.
@@ -74,18 +80,46 @@ struct ReviewState: Codable, Sendable {
 
 extension ReviewState {
   /// Reads a run's review; it is empty if the run has none.
-  init(run folder: String) throws {
-    let path = folder + "/review.json"
+  init(of store: RunStore, _ run: RunAnswers, _ task: ImageTask) throws {
+    let path = Self.path(in: store.folder)
     try requireRegularOrAbsent("the run", path)
     guard let data = FileManager.default.contents(atPath: path) else {
       self.init()
       return
     }
-    do {
-      self = try JSONDecoder().decode(Self.self, from: data)
-    } catch {
-      throw ComdError.failed("\(path) is damaged; to start again, delete it")
+    let damaged = ComdError.failed("\(path) is damaged; to start again, delete it")
+    guard let saved = try? JSONDecoder().decode(Self.self, from: data) else { throw damaged }
+    self = saved
+
+    var answers: [Digest: String] = [:]
+    for image in run.all where image.teacher != nil { answers[image.digest] = image.teacher }
+    var referenced = ReferencedAnswers(in: store.ledger, task: task)
+    for image in drawn {
+      guard let reference = references[image.digest.hex] else { continue }
+      guard let answer = try referenced.answer(at: reference) else { throw damaged }
+      answers[image.digest] = answer.text
     }
+    setTeacherAnswers(answers)
+  }
+
+  func save(in runFolder: String) throws {
+    var saved = self
+    saved.setTeacherAnswers([:])
+    try write(JSONEncoder().encode(saved), toFile: Self.path(in: runFolder))
+  }
+
+  private static func path(in runFolder: String) -> String { runFolder + "/review.json" }
+
+  /// - Parameter answers: by the digest of their image.
+  private mutating func setTeacherAnswers(_ answers: [Digest: String]) {
+    func answered(_ image: RunAnswers.Image) -> RunAnswers.Image {
+      var image = image
+      image.teacher = answers[image.digest]
+      return image
+    }
+    drawn = drawn.map(answered)
+    suspects = suspects?.map(answered)
+    for index in decisions.indices { decisions[index].image = answered(decisions[index].image) }
   }
 
   /// The images about which both answers were found wrong, and no label was given.

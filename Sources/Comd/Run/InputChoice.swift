@@ -1,16 +1,16 @@
-import BlobStore
-import ChatTemplates
-import CoordinatorCore
-import Datasets
-import Domain
-import Formats
+import ComdBlobStore
+import ComdChatTemplates
+import ComdCoordinatorCore
+import ComdDatasets
+import ComdDomain
+import ComdFormats
 import Foundation
-import PromptEncoding
-import RecipeFiles
-import Settings
-import Store
-import Tasks
-import Transformer
+import ComdPromptEncoding
+import ComdRecipes
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
 
 // `resolution: auto` for a vision-language student: performs an `InputTrial` in this process.
 
@@ -18,81 +18,141 @@ extension Run {
   /// The run with the input that its student needs. The teacher's answers go into the ledger, so
   /// the run does not ask for them again.
   func choosingInput() async throws -> Run {
-    guard let task = settings.task, task.resolution == .auto, settings.classifier == nil,
-      !settings.isExternal(.student), !settings.hasPretraining,
-      try RunStore(reading: folder).phase() == .preparing,
-      // A task's student has been trained for its input.
-      try TaskCard.read(inModel: settings.models.student.path) == nil,
-      let choice = try InputChoice(settings, reporter), try choice.isOpen
+    guard try measuresInput, let choice = try InputChoice(settings, reporter),
+      try choice.hasAlternatives
     else { return self }
-    let stored = try TaskPreview(
+    let preview = try TaskPreview(
       settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
       log: reporter.serviceLog("coordinator"))
-    let (examples, withMargins): ([InputChoice.Example], [InputChoice.Example])
+    let examples: InputChoice.Examples
     do {
-      defer { stored.close() }
-      (examples, withMargins) = try await choice.examples(from: stored)
+      defer { preview.close() }
+      examples = try await choice.examples(from: preview)
     }
-    var trial = try choice.trial(on: examples, withMargins: withMargins, stored.split)
-    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
-    let rate = operationsPerSecond(task.studentPrecision ?? settings.models.student.precision)
-    let slowdown = trial.slowdown(from: rate)
-    trial.shrinking?.seconds *= slowdown
+    let trial = try choice.trial(on: examples)
+    let resolution = trial.chosen?.resolution ?? choice.unmeasuredResolution
+
     var run = self
+    // The preview has imported the earlier run's results.
     run.resultsFrom = nil
-    let resolution =
-      trial.chosen.flatMap { TaskSettings.Resolution($0.name) } ?? choice.unmeasured
     run.settings.task?.resolution = resolution
     let store = try RunStore(folder: folder)
     defer { store.close() }
-    try store.setFact(ClusterSettings.resolutionFact, resolution.description)
+    try store.setFact(RunSettings.resolutionFact, resolution.description)
     try store.setValue(inputTrialFact, trial)
-    try run.settings.prepareStudent(in: store, after: nil, reporter)
-    let seconds = try studentSeconds(run.settings, stored.split, like: examples.map(\.shape))
+    try run.settings.applyStudentResolution(in: store)
+
+    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
+    let slowdown = trial.slowdown(from: operationsPerSecond(choice.precision))
+    let shapes = examples.first.map(\.shape)
+    let seconds = try slowdown * studentSeconds(run.settings, preview.split, like: shapes)
     reporter.info(
       "the student gets --resolution \(resolution); training and validating it takes up to roughly "
-        + "\(clock(slowdown * seconds)) on this machine")
+        + "\(clock(seconds)) on this machine")
     return run
+  }
+
+  /// Whether the input is still to be chosen, and the student's answers can tell which is best.
+  private var measuresInput: Bool {
+    get throws {
+      guard settings.task?.resolution == .auto, settings.classifier == nil,
+        !settings.isExternal(.student), !settings.hasPretraining,
+        try !RunStore(reading: folder).hasStarted()
+      else { return false }
+      // The student of an earlier task has been trained for the input that it has.
+      return try TaskCard.read(inModel: settings.models.student.path) == nil
+    }
   }
 }
 
+extension InputTrial.Input {
+  fileprivate var resolution: TaskSettings.Resolution {
+    .pixels(side, trims: trims == true, pads: pads)
+  }
+}
+
+/// The longer sides, in pixels, to try for a vision encoder that takes images of any size.
+let inputSidesWithoutTiles = [384, 768, 1_280, 2_048]
+
+/// The inputs that a student could have, and how they are measured.
 private struct InputChoice: Sendable {
+  /// A training image, with its label or the teacher's answer.
   struct Example: Sendable {
     var image: InputImage
     var answer: String
     var size: ImageProcessor.Size
 
-    var shape: SampleShape { (size, tokens: 20 + answer.utf8.count / 3) }
+    /// The prompt is assumed to have 20 tokens, and the answer one token for three bytes.
+    var shape: SampleShape { SampleShape(size: size, textTokens: 20 + answer.utf8.count / 3) }
   }
 
-  private let settings: ClusterSettings
+  struct Examples: Sendable {
+    /// The first training images.
+    var first: [Example]
+    /// The first training images that have blank margins; empty if those are rare.
+    var withMargins: [Example]
+  }
+
+  private let settings: RunSettings
   private let task: TaskSettings
   private let outline: ModelOutline
   private let processor: ImageProcessor
-  /// Ascending, each with another input. The last of `sidesMax` + 1 is not tried.
+  /// Longer sides in pixels, in ascending order. Each gives the student a different input.
   private let sides: [Int]
   private let reporter: Reporter
 
-  /// Three tiles along the longer side cost up to ten times as much as one.
-  private static let sidesMax = 3
-  /// The images that are searched for blank margins.
-  private static let searchedMax = 200
+  /// Three tiles along the longer side cost up to ten times as much as one. A fourth side is only
+  /// suggested by the verdict.
+  private static let triedSidesMax = 3
+  /// The number of images that are searched for blank margins.
+  private static let searchedImagesMax = 200
 
   /// Nil if the student has no image processor that can be changed.
-  init?(_ settings: ClusterSettings, _ reporter: Reporter) throws {
+  init?(_ settings: RunSettings, _ reporter: Reporter) throws {
     guard let task = settings.task,
       let processor = try? ImageProcessor.find(in: settings.models.student.path),
       processor.resolutions == nil
     else { return nil }
-    (self.settings, self.task, self.processor, self.reporter) = (
-      settings, task, processor, reporter
-    )
+    self.settings = settings
+    self.task = task
+    self.processor = processor
+    self.reporter = reporter
     outline = try ModelOutline(settings.models.student.path)
-    let all =
-      outline.tileSide.map { tile in (1...4).map { $0 * tile } } ?? [384, 768, 1_280, 2_048]
-    sides = all.indices.filter {
-      $0 == 0 || processor.limited(toSide: all[$0]) != processor.limited(toSide: all[$0 - 1])
-    }.map { all[$0] }
+    let candidates =
+      outline.tileSide.map { tile in (1...4).map { $0 * tile } } ?? inputSidesWithoutTiles
+    var sides = [candidates[0]]
+    for (smaller, side) in zip(candidates, candidates.dropFirst())
+    where processor.limited(toSide: side) != processor.limited(toSide: smaller) {
+      sides.append(side)
+    }
+    self.sides = sides
+  }
+
+  /// The precision in which the student answers.
+  var precision: Precision { task.studentPrecision ?? settings.models.student.precision }
+
+  /// False if there is only one input: a model of one size, and square images.
+  var hasAlternatives: Bool {
+    get throws {
+      if sides.count > 1 { return true }
+      var sizes: [ImageProcessor.Size] = []
+      var listed = 0
+      _ = try ImageListing(folder: settings.data.images) { name in
+        let image = try? InputImage(file: settings.data.images + "/" + name.text)
+        if let size = image.flatMap(Self.size) { sizes.append(size) }
+        listed += 1
+        return listed < InputTrial.images
+      }
+      return isChangedByPadding(sizes, side: sides[0])
+    }
+  }
+
+  /// If nothing could be measured, the student sees as much as the teacher does by default.
+  var unmeasuredResolution: TaskSettings.Resolution {
+    guard let teacherSide = TaskSettings.Resolution.auto.teacherSide(for: task.definition),
+      let side = sides.last(where: { $0 <= teacherSide })
+    else { return .pixels(sides[0]) }
+    return .pixels(side)
   }
 
   private func processor(side: Int, pads: Bool) -> ImageProcessor {
@@ -101,155 +161,202 @@ private struct InputChoice: Sendable {
     return limited
   }
 
-  /// Whether padding adds more than a tenth to a quarter of the images.
+  /// Whether padding changes the aspect ratio by more than a tenth for a quarter of the images.
   private func isChangedByPadding(_ sizes: [ImageProcessor.Size], side: Int) -> Bool {
+    func aspectRatio(_ size: ImageProcessor.Size) -> Double {
+      Double(size.width) / Double(size.height)
+    }
     let padding = processor(side: side, pads: true)
     let changed = sizes.count { size in
-      let padded = padding.paddedSize(of: size)
-      let aspects = [padded, size].map { Double($0.width) / Double($0.height) }
-      return max(aspects[0] / aspects[1], aspects[1] / aspects[0]) > 1.1
+      let before = aspectRatio(size)
+      let after = aspectRatio(padding.paddedSize(of: size))
+      return max(after / before, before / after) > 1.1
     }
     return changed > 0 && 4 * changed >= sizes.count
   }
 
-  /// False if there is only one input: a model of one size, and square images.
-  var isOpen: Bool {
-    get throws {
-      if sides.count > 1 { return true }
-      var (sizes, tried) = ([ImageProcessor.Size](), 0)
-      _ = try ImageListing(folder: settings.data.images) { name in
-        let image = try? InputImage(file: settings.data.images + "/" + name.text)
-        sizes += [image.flatMap(Self.size)].compactMap(\.self)
-        tried += 1
-        return tried < InputTrial.images
-      }
-      return isChangedByPadding(sizes, side: sides[0])
-    }
-  }
-
+  /// Nil if the image cannot be read.
   private static func size(of image: InputImage) -> ImageProcessor.Size? {
-    (try? Image.decode(image.read(), name: image.name, downTo: 1).fullSize)
-      .map { .init(height: $0.height, width: $0.width) }
+    guard let size = try? Image.decode(image.read(), name: image.name, downTo: 1).fullSize else {
+      return nil
+    }
+    return ImageProcessor.Size(height: size.height, width: size.width)
+  }
+}
+
+// MARK: - Examples
+
+extension InputChoice {
+  /// Images that cannot be read, or that get no answer, are skipped.
+  func examples(from preview: TaskPreview) async throws -> Examples {
+    let training = preview.split.training
+    let first = Array(training.indices.prefix(InputTrial.images))
+    let withMargins = try indicesWithMargins(in: preview)
+    let indices = Set(first + withMargins).sorted()
+    let answers = try await answers(about: indices.map { training[$0] }, from: preview)
+    var examples: [Int: Example] = [:]
+    for (index, answer) in zip(indices, answers) {
+      let image = preview.image(training[index])
+      guard let answer, let size = Self.size(of: image) else { continue }
+      examples[index] = Example(image: image, answer: answer, size: size)
+    }
+    return Examples(
+      first: first.compactMap { examples[$0] },
+      withMargins: withMargins.compactMap { examples[$0] })
   }
 
-  /// For lack of answers: as much as the teacher sees.
-  var unmeasured: TaskSettings.Resolution {
-    let side = TaskSettings.Resolution.auto.teacherSide(for: task.definition) ?? 0
-    return .pixels(sides.last { $0 <= side } ?? sides[0])
-  }
-
-  /// The places of the first training images that trimming changes; none if those are rare.
-  private func placesWithMargins(in stored: TaskPreview) throws -> [Int] {
-    var places: [Int] = []
-    for (place, item) in stored.split.training.prefix(Self.searchedMax).enumerated()
-    where places.count < InputTrial.images {
+  /// The indices of the first training images that trimming changes; none if those are rare.
+  private func indicesWithMargins(in preview: TaskPreview) throws -> [Int] {
+    var indices: [Int] = []
+    for (index, item) in preview.split.training.prefix(Self.searchedImagesMax).enumerated() {
+      if indices.count == InputTrial.images { break }
       try Task.checkCancellation()
-      let file = stored.image(item)
+      let file = preview.image(item)
       let image = try? Image.decode(
         file.read(), name: file.name, mapping: task.pixelMapping, downTo: 512
       ).image
-      if image?.trimmed() != image { places.append(place) }
+      if let image, image.trimmed() != image { indices.append(index) }
     }
-    return places.count < InputTrial.imagesMin ? [] : places
+    return indices.count < InputTrial.imagesMin ? [] : indices
   }
 
-  /// The first training images, and the first with blank margins, with their labels or the
-  /// teacher's answers.
-  func examples(from stored: TaskPreview) async throws -> (first: [Example], margins: [Example]) {
-    let first = Array(stored.split.training.indices.prefix(InputTrial.images))
-    let margins = try placesWithMargins(in: stored)
-    let places = Set(first + margins).sorted()
-    let items = places.map { stored.split.training[$0] }
-    var answers = items.map(\.label?.text)
-    let canAsk = !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil
-    if canAsk, answers.contains(nil) {
-      do {
-        answers = try await stored.asking(settings, reporter) { model in
-          try await reporter.map(items, "answering", unit: "images") { item -> String? in
-            if let label = item.label { return label.text }
-            do { return try await model.answer(stored.image(item)).answer.text } catch ComdError
-              .unanswered
-            { return nil }
-          }
-        }.value
-      } catch let shortage as MemoryShortage {
-        reporter.warning("the teacher cannot be loaded here: \(shortage)")
-      }
-    }
-    var examples: [Int: Example] = [:]
-    for (place, answer) in zip(places, answers) {
-      let image = stored.image(stored.split.training[place])
-      guard let answer, let size = Self.size(of: image) else { continue }
-      examples[place] = Example(image: image, answer: answer, size: size)
-    }
-    return (first.compactMap { examples[$0] }, margins.compactMap { examples[$0] })
-  }
-
-  /// It is empty if there are too few examples.
-  func trial(on examples: [Example], withMargins: [Example], _ split: TaskSplit) throws
-    -> InputTrial
+  /// For each image, its label or else the teacher's answer; nil if it has neither.
+  private func answers(about items: [TaskSplit.Item], from preview: TaskPreview) async throws
+    -> [String?]
   {
+    let labels = items.map(\.label?.text)
+    let canAskTeacher = !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil
+    guard canAskTeacher, labels.contains(nil) else { return labels }
+    do {
+      return try await preview.asking(settings, reporter) { teacher in
+        try await reporter.map(items, "answering", unit: "images") { item -> String? in
+          if let label = item.label { return label.text }
+          do {
+            return try await teacher.answer(preview.image(item)).answer.text
+          } catch ComdError.unanswered {
+            return nil
+          }
+        }
+      }.value
+    } catch let shortage as MemoryShortage {
+      reporter.warning("the teacher cannot be loaded here: \(shortage)")
+      return labels
+    }
+  }
+}
+
+// MARK: - Measuring
+
+extension InputChoice {
+  /// Measures whether trimming helps, and then larger and larger sides for as long as they help.
+  ///
+  /// - Returns: an empty trial if there are too few examples.
+  func trial(on examples: Examples) throws -> InputTrial {
     var trial = InputTrial()
-    guard examples.count >= InputTrial.imagesMin else {
+    guard examples.first.count >= InputTrial.imagesMin else {
       reporter.warning("too few answers to measure which input the student needs; see --resolution")
       return trial
     }
-    let (student, compute) = (settings.models.student, try InferenceOptions().compute())
+    let compute = try InferenceOptions().compute()
     let model = try Model.load(
-      student.path, for: .generation(task.studentPrecision ?? student.precision, on: compute))
+      settings.models.student.path, for: .generation(precision, on: compute))
     let trainer = Trainer(model: model, trained: .projector, compute: compute)
-    if withMargins.count >= InputTrial.imagesMin {
-      reporter.info("trying \(withMargins.count) images with and without their blank margins")
-      do {
-        trial.trimming = try [false, true].map {
-          try measure(side: sides[0], trims: $0, pads: false, on: withMargins, trainer)
-        }
-      } catch InputError.tooLong {
-        return trial
-      }
+    do {
+      trial.trimming = try measureTrimming(on: examples.withMargins, trainer)
+      try measureSides(on: examples.first, trainer, into: &trial)
+    } catch InputError.tooLong {
+      // This input exceeds the student's context, and so would any larger one.
     }
+    return trial
+  }
+
+  /// The smallest side without and with trimming; nil if there are too few examples, or if a loss
+  /// is not finite.
+  private func measureTrimming(on examples: [Example], _ trainer: Trainer) throws
+    -> [InputTrial.Input]?
+  {
+    guard examples.count >= InputTrial.imagesMin else { return nil }
+    reporter.info("trying \(examples.count) images with and without their blank margins")
+    let inputs = try [false, true].map { trims in
+      try measure(side: sides[0], trims: trims, pads: false, on: examples, trainer)
+    }
+    return inputs.allSatisfy(\.loss.isFinite) ? inputs : nil
+  }
+
+  private func measureSides(
+    on examples: [Example], _ trainer: Trainer, into trial: inout InputTrial
+  )
+    throws
+  {
     let trims = trial.needsTrimming
     let examples = trims ? try examples.map(withTrimmedSize) : examples
     let sizes = examples.map(\.size)
-    let longest =
-      sizes.map { max($0.width, $0.height) }.sorted().dropLast(sizes.count / 10).last ?? 0
+    // The 90th percentile, so that a few large images do not cause a larger input.
+    let longerSides = sizes.map { max($0.width, $0.height) }.sorted()
+    let imageSide = longerSides[sizes.count - 1 - sizes.count / 10]
+
     for (index, side) in sides.enumerated() {
-      guard index == 0 || trial.needsLargerSide && sides[index - 1] < longest else { break }
-      guard index < Self.sidesMax else {
+      if index > 0 {
+        let imagesHaveMorePixels = sides[index - 1] < imageSide
+        guard trial.needsLargerSide, imagesHaveMorePixels else { return }
+      }
+      guard index < Self.triedSidesMax else {
         trial.nextSide = side
-        break
+        return
       }
-      for pads in isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
-        do {
-          trial.inputs.append(
-            try measure(side: side, trims: trims, pads: pads, on: examples, trainer))
-        } catch InputError.tooLong {
-          return trial
-        }
+      trial.record(try measure(side: side, trims: trims, pads: false, on: examples, trainer))
+      if isChangedByPadding(sizes, side: side) {
+        trial.record(
+          try measure(side: side, trims: trims, pads: true, on: examples, trainer))
       }
+      // A side without a finite loss suggests corrupt weights, which more pixels would not help.
+      guard trial.inputs.last?.side == side else { return }
     }
-    guard let chosen = trial.chosen, chosen.side == outline.tileSide,
-      try canDistillEncoder(of: student.path, at: chosen.side / 2),
-      let config = try outline.vlm?.shrunk(toResolution: chosen.side / 2)
-    else { return trial }
-    var half =
-      try longest <= chosen.side / 2
-      ? chosen
-      : measure(
-        side: chosen.side, trims: trims, pads: chosen.pads, halves: true, on: examples, trainer)
-    guard half.isAsGood(as: chosen) else { return trial }
-    let shrunk = ModelOutline(
-      .visionLanguage(config), processor.oneTile(of: chosen.side / 2, insteadOf: chosen.side))
-    (half.side, half.gigaflops) = (chosen.side / 2, gigaflops(of: shrunk, examples))
-    var next = settings
-    next.encoderDistillation = EncoderDistillationSettings(teacher: student)
-    let seconds = try studentSeconds(next, split, like: examples.map(\.shape), as: shrunk)
-    let saved =
-      1e9 * (chosen.gigaflops - half.gigaflops)
-      / operationsPerSecond(task.studentPrecision ?? student.precision)
-    trial.shrinking = .init(
-      half, seconds: seconds, breakEvenImages: Int(min(1e15, seconds / max(1e-9, saved))))
-    return trial
+  }
+
+  /// How likely the untrained student finds the examples' answers, given this input.
+  private func measure(
+    side: Int, trims: Bool, pads: Bool, on examples: [Example], _ trainer: Trainer
+  ) throws -> InputTrial.Input {
+    let processor = processor(side: side, pads: pads)
+    let encoder = try PromptEncoder(trainer.model)
+    let name = "--resolution \(TaskSettings.Resolution.pixels(side, trims: trims, pads: pads))"
+    let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
+    let start = ContinuousClock.now
+    var losses: [Double] = []
+    for example in examples {
+      try Task.checkCancellation()
+      progress.update(losses.count)
+      var image = try decode(example)
+      if trims { image = image.trimmed() }
+      let question = Message.user(task.definition.prompt, images: [example.image.digest])
+      let turn = Turn(prompt: [question], answer: example.answer)
+      let sample = settings.models.student.chatTemplate.singleTurnSample([turn])
+      let encoded = try encoder.read(sample)
+      let pixels = ModelImage(try processor.pixelValues(of: image, name: example.image.name))
+      let input = TrainingInput(
+        images: [pixels], prefix: encoded.prefix, branches: encoded.branches)
+      losses.append(try trainer.loss(of: [input]).loss)
+    }
+    progress.finish(examples.count)
+
+    var input = InputTrial.Input(
+      side: side, pads: pads, gigaflops: meanGigaflops(of: examples, processor), losses: losses)
+    if trims { input.trims = true }
+    input.seconds = (.now - start) / .seconds(1)
+    if input.loss.isFinite {
+      reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
+    } else {
+      reporter.info("\(name): skipped, because the untrained student's loss is not finite")
+    }
+    return input
+  }
+
+  /// The cost of a forward pass with this image processor.
+  private func meanGigaflops(of examples: [Example], _ processor: ImageProcessor) -> Double {
+    let model = ModelOutline(outline.config, processor)
+    let operations = examples.map { model.cost(of: $0.size).forward(tokens: $0.shape.textTokens) }
+    return operations.reduce(0, +) / 1e9 / Double(examples.count)
   }
 
   private func decode(_ example: Example) throws -> Image {
@@ -258,55 +365,8 @@ private struct InputChoice: Sendable {
 
   private func withTrimmedSize(_ example: Example) throws -> Example {
     let image = try decode(example).trimmed()
-    return Example(
-      image: example.image, answer: example.answer,
-      size: .init(height: image.height, width: image.width))
-  }
-
-  private func gigaflops(of model: ModelOutline, _ examples: [Example]) -> Double {
-    examples.reduce(0) { $0 + model.cost(of: $1.size).forward(tokens: $1.shape.tokens) } / 1e9
-      / Double(examples.count)
-  }
-
-  /// - Parameter halves: first reduces an image to what a shrunk student would see of it.
-  private func measure(
-    side: Int, trims: Bool, pads: Bool, halves: Bool = false, on examples: [Example],
-    _ trainer: Trainer
-  ) throws -> InputTrial.Input {
-    let (processor, encoder) = (processor(side: side, pads: pads), try PromptEncoder(trainer.model))
-    let shown = TaskSettings.Resolution.pixels(halves ? side / 2 : side, trims: trims, pads: pads)
-    let name = "--resolution \(shown)"
-    let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
-    let start = ContinuousClock.now
-    let losses = try examples.enumerated().map { number, example in
-      try Task.checkCancellation()
-      progress.update(number)
-      var image = try decode(example)
-      if trims { image = image.trimmed() }
-      if halves {
-        image = processor.padded(image)
-        image = image.resized(
-          width: min(image.width, side / 2), height: min(image.height, side / 2), processor.filter)
-      }
-      let question = Message.user(task.definition.prompt, images: [example.image.digest])
-      let (prefix, branches, _) = try encoder.read(
-        settings.models.student.chatTemplate.singleTurnSample([
-          Turn(prompt: [question], answer: example.answer)
-        ]))
-      let pixels = ModelImage(try processor.pixelValues(of: image, name: example.image.name))
-      let loss = try trainer.loss(of: [
-        TrainingInput(images: [pixels], prefix: prefix, branches: branches)
-      ]).loss
-      // The run reports corrupt weights.
-      return loss.isFinite ? loss : 0
-    }
-    progress.finish(examples.count)
-    var input = InputTrial.Input(
-      side: side, pads: pads,
-      gigaflops: gigaflops(of: ModelOutline(outline.config, processor), examples), losses: losses)
-    if trims { input.trims = true }
-    input.seconds = (.now - start) / .seconds(1)
-    reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
-    return input
+    var trimmed = example
+    trimmed.size = ImageProcessor.Size(height: image.height, width: image.width)
+    return trimmed
   }
 }

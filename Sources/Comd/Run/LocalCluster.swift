@@ -1,9 +1,9 @@
-import CoordinatorRuntime
-import Executors
+import ComdCoordinatorRuntime
+import ComdExecutors
 import Foundation
-import Settings
-import Transport
-import WorkerRuntime
+import ComdSettings
+import ComdTransport
+import ComdWorkerRuntime
 
 /// Workers on this machine, for a coordinator in this process. They connect over authenticated TCP,
 /// as in a cluster.
@@ -46,7 +46,8 @@ package struct LocalCluster: Sendable {
           + "`comd run` would change them: use another --dir")
     }
     var addresses = addresses
-    (addresses.control.host, addresses.bulk.host) = ("127.0.0.1", "127.0.0.1")
+    addresses.control.host = "127.0.0.1"
+    addresses.bulk.host = "127.0.0.1"
     try makeKeys(control: addresses.control.zeroMQ, bulk: addresses.bulk.zeroMQ)
     return addresses
   }

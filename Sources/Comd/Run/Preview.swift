@@ -1,13 +1,13 @@
-import CoordinatorCore
-import CoordinatorRuntime
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Inference
-import RecipeFiles
-import Settings
-import Store
-import Tasks
+import ComdInference
+import ComdRecipes
+import ComdSettings
+import ComdStore
+import ComdTasks
 
 extension Run {
   /// Asks the teacher about a few images of a task, and writes `preview.html`. The answers go into
@@ -22,15 +22,24 @@ extension Run {
   }
 }
 
+/// The new requests that the teacher was sent, and their time. Answers from the ledger are not
+/// counted. Neither is calibration, which happens only once and so would distort a forecast.
+struct TeacherTiming: Sendable {
+  var requests: Int
+  var seconds: Double
+}
+
 extension TaskPreview {
+  struct Timed<Value: Sendable>: Sendable {
+    var value: Value
+    var timing: TeacherTiming
+  }
+
   /// Calls `body` with the teacher, which is loaded into this process unless it is an endpoint.
-  ///
-  /// - Returns: also the requests of `body` that were not in the ledger, and the time for them.
-  ///   Calibration happens only once, so it says nothing about the time of an answer.
   func asking<Value: Sendable>(
-    _ settings: ClusterSettings, _ reporter: Reporter,
+    _ settings: RunSettings, _ reporter: Reporter,
     _ body: @escaping @Sendable (TaskModel) async throws -> Value
-  ) async throws -> (value: Value, requests: Int, seconds: Double) {
+  ) async throws -> Timed<Value> {
     guard let task = settings.task else { preconditionFailure("a preview has a task") }
     let local = settings.models.teacher
     let client = try settings.endpoints[.teacher].map {
@@ -43,11 +52,14 @@ extension TaskPreview {
     let model = TaskModel(
       task.definition, task.definition.prompt(in: local.chatTemplate, local.precision),
       identity: teacher, on: backend, calibrates: task.calibrates, reporter)
-    @Sendable func ask() async throws -> (value: Value, requests: Int, seconds: Double) {
+    @Sendable func ask() async throws -> Timed<Value> {
       try await model.prepare()
-      let (before, start) = (await backend.misses, ContinuousClock.now)
+      let missesBefore = await backend.misses
+      let start = ContinuousClock.now
       let value = try await body(model)
-      return (value, await backend.misses - before, (.now - start) / .seconds(1))
+      let requests = await backend.misses - missesBefore
+      let seconds: Double = (ContinuousClock.now - start) / Duration.seconds(1)
+      return Timed(value: value, timing: TeacherTiming(requests: requests, seconds: seconds))
     }
     // Without requests, the endpoint need not be up.
     guard let client, task.maxTeacherRequests != 0 else { return try await ask() }
@@ -77,16 +89,35 @@ private struct Preview: Sendable {
     var studentSeconds: Double?
   }
 
-  private static let images = 20
+  /// A row of the table of answers.
+  private struct AnswerCount {
+    /// Nil unless the task has a schema.
+    var field: String?
+    var text: String
+    var images: Int
 
-  private let settings: ClusterSettings
+    /// The rows of a field stay together, with the most frequent answer first.
+    func precedes(_ other: AnswerCount) -> Bool {
+      if field != other.field { return (field ?? "") < (other.field ?? "") }
+      if images != other.images { return images > other.images }
+      return text < other.text
+    }
+  }
+
+  private static let imagesMax = 20
+  /// An endpoint may report any usage. This limit keeps the sum of two counts within `Int`.
+  private static let forecastTokensMax: Double = 1e18
+
+  private let settings: RunSettings
   private let task: TaskSettings
   private let runFolder: String
   private let stored: TaskPreview
   private let reporter: Reporter
 
   init(_ run: Run) throws {
-    (settings, runFolder, reporter) = (run.settings, run.folder, run.reporter)
+    settings = run.settings
+    runFolder = run.folder
+    reporter = run.reporter
     guard let task = settings.task else {
       throw ComdError.invalidInput("--preview needs a task: pass --prompt, or set `task:`")
     }
@@ -102,24 +133,23 @@ private struct Preview: Sendable {
 
   func run() async throws -> (Findings, String) {
     defer { stored.close() }
-    let (answers, requests, seconds) = try await stored.asking(settings, reporter, ask)
-    let findings = try forecast(answers, requests: requests, seconds: seconds)
+    let answers = try await stored.asking(settings, reporter, ask)
+    let findings = try forecast(answers.value, timing: answers.timing)
     let path = runFolder + "/preview.html"
     try write(Data(page(findings).utf8), toFile: path)
     reporter.info(
       "preview: \(path). To start the run, rerun the command without --preview; it reuses these "
         + "answers")
-    let table = distribution(answers)
-    return (
-      findings,
-      textTable(table.header, table.rows) + "\n\n" + sentences(findings).joined(separator: "\n")
-    )
+    let table = distribution(findings.answers)
+    let summary = sentences(findings).joined(separator: "\n")
+    return (findings, textTable(table.header, table.rows) + "\n\n" + summary)
   }
 
   /// Images that the run asks the teacher about anyway.
   private var shown: [TaskSplit.Item] {
-    let (validation, training) = (stored.split.validation, stored.split.training)
-    return Array((validation + training.filter { $0.label == nil }).prefix(Self.images))
+    let validation = stored.split.validation
+    let training = stored.split.training
+    return Array((validation + training.filter { $0.label == nil }).prefix(Self.imagesMax))
   }
 
   private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
@@ -128,7 +158,8 @@ private struct Preview: Sendable {
       do {
         let (answer, reply) = try await model.answer(stored.image(item))
         row.promptTokens = reply.promptTokens
-        (row.answer, row.confidence) = (answer.text, task.definition.zeroShotConfidence(of: answer))
+        row.answer = answer.text
+        row.confidence = task.definition.zeroShotConfidence(of: answer)
         if answer.isTruncated { row.problem = "it reached --max-new-tokens" }
       } catch ComdError.unanswered(let reason) {
         row.problem = reason
@@ -137,77 +168,92 @@ private struct Preview: Sendable {
     }
   }
 
-  /// - Parameter requests: those that the teacher has been sent now, in this time.
-  private func forecast(_ answers: [Findings.Answer], requests: Int, seconds: Double) throws
-    -> Findings
-  {
+  /// Extrapolates from the preview's requests to those of the whole run.
+  private func forecast(_ answers: [Findings.Answer], timing: TeacherTiming) throws -> Findings {
     let split = stored.split
     var findings = Findings(answers: answers, teacherRequests: split.requests)
     findings.studentSeconds = try? studentSeconds(settings, split)
-    guard requests > 0 else { return findings }
-    findings.teacherSeconds = seconds * Double(split.requests) / Double(requests)
+    guard timing.requests > 0 else { return findings }
+    findings.teacherSeconds = timing.seconds * Double(split.requests) / Double(timing.requests)
     guard let total = try stored.budget.ledger.totals()[.teacher], total.usage.promptTokens > 0
     else { return findings }
-    // Calibration images are small, so their prompts would make the mean too low.
-    let (prompts, count) = (answers.compactMap(\.promptTokens), Double(max(1, total.answers)))
-    let means = [
-      max(
-        Double(total.usage.promptTokens) / count,
-        Double(prompts.reduce(0, +)) / Double(max(1, prompts.count))),
-      Double(total.usage.replyTokens) / count,
-    ]
-    let tokens = means.map { Int(min(1e18, $0 * Double(split.requests))) }
-    findings.teacherTokens = tokens[0] + tokens[1]
+
+    let ledgerAnswers = Double(max(1, total.answers))
+    let ledgerPromptMean = Double(total.usage.promptTokens) / ledgerAnswers
+    let ledgerReplyMean = Double(total.usage.replyTokens) / ledgerAnswers
+    let promptLengths = answers.compactMap(\.promptTokens)
+    let previewPromptMean = Double(promptLengths.reduce(0, +)) / Double(max(1, promptLengths.count))
+    // The ledger includes the small calibration images, which can make its mean too low.
+    let promptTokens = tokensOfRun(perRequest: max(ledgerPromptMean, previewPromptMean))
+    let replyTokens = tokensOfRun(perRequest: ledgerReplyMean)
+    findings.teacherTokens = promptTokens + replyTokens
     findings.teacherCost = settings.endpoints[.teacher]?.price?
-      .cost(promptTokens: tokens[0], replyTokens: tokens[1])
+      .cost(promptTokens: promptTokens, replyTokens: replyTokens)
     return findings
+  }
+
+  private func tokensOfRun(perRequest meanTokens: Double) -> Int {
+    Int(min(Self.forecastTokensMax, meanTokens * Double(stored.split.requests)))
   }
 
   /// How often each answer was given; for a schema, each value of each field.
   private func distribution(_ answers: [Findings.Answer]) -> Table {
-    // Of many classes, most cannot occur among so few images.
+    // Classes without an answer are listed only if there are enough images for all to occur.
     let classes = task.definition.choices?.names ?? []
-    let listed = classes.count <= Self.images ? classes : []
+    let listed = classes.count <= Self.imagesMax ? classes : []
     var counts = Dictionary(uniqueKeysWithValues: listed.map { ($0, 0) })
+    var fieldOfValue: [String: String] = [:]
     for answer in answers {
-      for value in answer.answer.map(task.definition.fieldValues) ?? ["(invalid)"] {
-        counts[value, default: 0] += 1
+      guard let text = answer.answer else {
+        counts["(invalid)", default: 0] += 1
+        continue
       }
+      let values = task.definition.fieldValues(of: text)
+      for value in values { counts[value, default: 0] += 1 }
+      for (field, value) in zip(task.definition.fieldNames, values) { fieldOfValue[value] = field }
     }
-    let field = { (value: String) in
-      self.task.definition.schema == nil ? "" : value.prefix { $0 != ":" }
+    let unsorted = counts.map { text, images in
+      AnswerCount(field: fieldOfValue[text], text: text, images: images)
     }
-    let rows = counts.sorted {
-      (field($0.key), $1.value, $0.key) < (field($1.key), $0.value, $1.key)
-    }
-    return (["answer", "images"], rows.map { [shortened($0.key), "\($0.value)"] })
+    let rows = unsorted.sorted { $0.precedes($1) }
+    return (["answer", "images"], rows.map { [shortened($0.text), "\($0.images)"] })
   }
 
   private func sentences(_ findings: Findings) -> [String] {
-    var teacher = "The run sends the teacher \(findings.teacherRequests) requests"
-    if let seconds = findings.teacherSeconds { teacher += ", which take about \(clock(seconds))" }
-    if let tokens = findings.teacherTokens { teacher += " and \(grouped(tokens)) tokens" }
+    var lines: [String] = []
+    let labeledCount = findings.answers.count(where: { $0.label != nil })
+    if labeledCount > 0 {
+      let correctCount = findings.answers.count(where: isCorrect)
+      lines.append("The teacher gets \(correctCount) of \(labeledCount) labels right.")
+    }
+    lines.append(requestsSentence(findings))
+    if let seconds = findings.studentSeconds {
+      lines.append("Training the student takes roughly \(clock(seconds)) on this machine.")
+    }
+    if settings.classifier?.isAutomatic == true {
+      lines.append(
+        "It can take twice as long if several encoders are about equally accurate. The first run "
+          + "on a machine also downloads up to 2 GB of vision encoders.")
+    }
+    return lines
+  }
+
+  private func isCorrect(_ row: Findings.Answer) -> Bool {
+    guard let answer = row.answer, let label = row.label else { return false }
+    return task.definition.agree(answer, label)
+  }
+
+  private func requestsSentence(_ findings: Findings) -> String {
+    var sentence = "The run sends the teacher \(findings.teacherRequests) requests"
+    if let seconds = findings.teacherSeconds { sentence += ", which take about \(clock(seconds))" }
+    if let tokens = findings.teacherTokens { sentence += " and \(grouped(tokens)) tokens" }
     if let cost = findings.teacherCost {
-      teacher += String(format: ", and cost about %.2f", cost)
-      if let budget = settings.budget, cost > budget { teacher += ", which is over the budget" }
+      sentence += String(format: ", and cost about %.2f", cost)
+      if let budget = settings.budget, cost > budget { sentence += ", which is over the budget" }
     } else if findings.teacherTokens != nil {
-      teacher += " (--teacher-price gives their cost)"
+      sentence += " (--teacher-price gives their cost)"
     }
-    let labeled = findings.answers.compactMap { row in
-      row.label.map { label in row.answer.map { task.definition.agree($0, label) } == true }
-    }
-    return [
-      labeled.isEmpty
-        ? nil
-        : "The teacher gets \(labeled.count(where: \.self)) of \(labeled.count) labels right.",
-      teacher + ".",
-      findings.studentSeconds.map {
-        "Training the student takes roughly \(clock($0)) on this machine."
-      },
-      settings.classifier?.isAutomatic == true
-        ? "It can take twice as long if several encoders are about equally accurate. The first run "
-          + "on a machine also downloads up to 2 GB of vision encoders." : nil,
-    ].compactMap(\.self)
+    return sentence + "."
   }
 
   private func page(_ findings: Findings) -> String {

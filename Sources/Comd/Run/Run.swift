@@ -1,13 +1,11 @@
-import CoordinatorRuntime
-import Domain
-public import Executors
-import Formats
+import ComdCoordinatorRuntime
+import ComdDomain
+public import ComdExecutors
 import Foundation
-import RecipeFiles
-package import Settings
-package import Store
-public import Tasks
-import Transformer
+import ComdRecipes
+package import ComdSettings
+package import ComdStore
+public import ComdTasks
 
 /// A distillation run in a folder, with its models on this machine.
 ///
@@ -15,10 +13,10 @@ import Transformer
 ///       teacher: Teacher("http://gpu-box:8000/v1"), images: "photos",
 ///       prompt: "Which material is this?", choices: ["glass", "paper", "metal"])
 ///     let result = try await Run(options, folder: "runs/first").start()
-///     let student = try Student.load(result.student)
+///     let student = try await Student.load(result.student)
 ///
-/// After an interruption, the same calls resume it. A run's files are private: from its creation
-/// on, the umask of the process is 077.
+/// After an interruption, the same calls resume it. A run's files are private, because only its
+/// owner may enter its folder.
 public struct Run: Sendable {
   /// A finished run.
   public struct Result: Sendable {
@@ -31,70 +29,97 @@ public struct Run: Sendable {
     package var report: RunReport
   }
 
-  package internal(set) var settings: ClusterSettings
+  struct ConfigFile: Sendable {
+    let path: String
+    /// The run's report has a digest of this text.
+    let text: String
+
+    init(reading path: String) throws {
+      self.path = path
+      text = String(decoding: try Data(contentsOf: URL(filePath: path)), as: UTF8.self)
+    }
+  }
+
+  private static let workersMax = 256
+  private static let threadsPerWorkerMax = 256
+
+  package internal(set) var settings: RunSettings
   package let folder: String
   var resultsFrom: String?
   let reporter: Reporter
-  /// The path of the config file, and its text for the run's manifest.
-  private let config: (path: String, text: String)
+  /// Nil for a trial run, whose settings exist only in memory.
+  private let configFile: ConfigFile?
 
-  /// Saves the options as `cluster.yaml` in the folder, and downloads the models. It blocks.
+  /// Saves the options as `cluster.yaml` in the folder, and downloads the models.
   ///
   /// - Parameter resultsFrom: the folder of another run, whose results are reused wherever models,
   ///   prompts and seeds match. A task also keeps that run's validation set and, if `teacher` or
   ///   `images` is empty, its options.
-  /// - Throws: `invalidInput`, also if the run was started with other options.
+  /// - Throws: `invalidInput`, also if the run was started with other options, or if the folder
+  ///   already has other files and is open to other users.
   public init(
     _ options: RunOptions, folder: String, resultsFrom: String? = nil,
     onEvent: @escaping EventHandler = { _ in }
-  ) throws(ComdError) {
-    do {
-      try self.init(.options(options), folder: folder, resultsFrom: resultsFrom, Reporter(onEvent))
-    } catch {
-      throw ComdError(error)
-    }
+  ) async throws(ComdError) {
+    self = try await Self.open(.options(options), in: folder, after: resultsFrom, onEvent)
   }
 
   /// Like `init(_:folder:resultsFrom:onEvent:)`, with the settings of a config file.
   public init(
     config: String, folder: String, resultsFrom: String? = nil,
     onEvent: @escaping EventHandler = { _ in }
-  ) throws(ComdError) {
-    do {
-      try self.init(.config(config), folder: folder, resultsFrom: resultsFrom, Reporter(onEvent))
-    } catch {
-      throw ComdError(error)
+  ) async throws(ComdError) {
+    self = try await Self.open(.config(config), in: folder, after: resultsFrom, onEvent)
+  }
+
+  private static func open(
+    _ source: Source, in folder: String, after earlier: String?, _ onEvent: @escaping EventHandler
+  ) async throws(ComdError) -> Run {
+    let reporter = Reporter.forLibrary(onEvent)
+    return try await libraryCall {
+      try await onOwnThread {
+        try requirePrivate(runFolder: folder, reporter)
+        return try Run(source, folder: folder, resultsFrom: earlier, reporter)
+      }
     }
   }
 
-  package enum Source {
+  package enum Source: Sendable {
     case options(RunOptions)
     case config(String)
   }
 
   package init(_ source: Source, folder: String, resultsFrom: String?, _ reporter: Reporter) throws
   {
-    (self.folder, self.resultsFrom, self.reporter) = (folder, resultsFrom, reporter)
-    for run in [folder, resultsFrom].compactMap(\.self) {
-      try RunStore.checkFolder(run)
-    }
-    let (settings, path): (ClusterSettings, String)
+    self.folder = folder
+    self.resultsFrom = resultsFrom
+    self.reporter = reporter
+    try RunStore.checkFolder(folder)
+    if let resultsFrom { try RunStore.checkFolder(resultsFrom, as: .source) }
+    let configured: RunSettings
+    let configPath: String
     switch source {
     case .options(let options):
-      path = folder + "/cluster.yaml"
-      settings = try options.save(as: path, in: folder, after: resultsFrom, reporter)
-    case .config(let file):
-      (settings, path) = (try ClusterSettings.load(file: file, inputs: .mustExist), file)
-      try settings.requireEnoughImages()
+      configPath = folder + "/cluster.yaml"
+      configured = try options.save(as: configPath, in: folder, after: resultsFrom, reporter)
+    case .config(let path):
+      configPath = path
+      configured = try RunSettings.load(file: path, inputs: .mustExist) {
+        reporter.warning("\($0)")
+      }
+      try configured.requireEnoughImages()
     }
-    config = (path, try text(ofFile: path))
-    self.settings = try settings.withModels(of: folder, after: resultsFrom, reporter)
+    configFile = try ConfigFile(reading: configPath)
+    settings = try configured.withModels(of: folder, after: resultsFrom, reporter)
   }
 
-  /// A trial run, with the settings of `withModels`.
-  package init(trying settings: ClusterSettings, folder: String, _ reporter: Reporter) throws {
-    (self.settings, self.folder, self.reporter) = (settings, folder, reporter)
-    (resultsFrom, config) = (nil, ("", ""))
+  /// A trial run. The models of `settings` must already be resolved by `withModels`.
+  package init(trying settings: RunSettings, folder: String, _ reporter: Reporter) throws {
+    self.settings = settings
+    self.folder = folder
+    self.reporter = reporter
+    resultsFrom = nil
+    configFile = nil
     try RunStore(folder: folder).close()
   }
 
@@ -110,22 +135,36 @@ public struct Run: Sendable {
   public func start(workers: Int = 1, threads: Int = availableProcessors()) async throws(ComdError)
     -> Result
   {
-    guard (1...256).contains(workers) else { throw .invalidInput("a run has 1 to 256 workers") }
+    try Self.requireValid(workers: workers)
     guard settings.engine == nil || settings.keyVariables.isEmpty else {
       throw .invalidInput(
         "the commands of `engine` would inherit this process's API keys: use `comd run`")
     }
-    do {
-      return try await start(.tasks(workers), threads: min(max(1, threads / workers), 256))
-    } catch {
-      throw ComdError(error)
+    let threadsPerWorker = Self.threadsPerWorker(threads, workers: workers)
+    return try await libraryCall {
+      try await start(.tasks(workers), threads: threadsPerWorker)
     }
   }
 
-  /// - Parameter threads: per worker.
-  package func start(_ workers: LocalCluster.Workers, threads: Int) async throws -> Result {
-    var local = LocalCluster(folder: folder, workers: workers, threads: threads, reporter: reporter)
-    (local.engine, local.keyVariables) = (settings.engine, settings.keyVariables)
+  static func requireValid(workers: Int) throws(ComdError) {
+    guard (1...workersMax).contains(workers) else {
+      throw .invalidInput("a run has 1 to \(workersMax) workers")
+    }
+  }
+
+  static func threadsPerWorker(_ totalThreads: Int, workers: Int) -> Int {
+    let equalShare = totalThreads / workers
+    return min(max(1, equalShare), threadsPerWorkerMax)
+  }
+
+  /// Runs to the end, with the coordinator in this process and the workers on this machine.
+  package func start(_ workers: LocalCluster.Workers, threads threadsPerWorker: Int) async throws
+    -> Result
+  {
+    var local = LocalCluster(
+      folder: folder, workers: workers, threads: threadsPerWorker, reporter: reporter)
+    local.engine = settings.engine
+    local.keyVariables = settings.keyVariables
     let addresses = try local.prepare(settings.coordinator)
     try requireDiskSpace(workers: workers.count)
     var run = try await choosingInput()
@@ -149,8 +188,9 @@ public struct Run: Sendable {
   package func coordinate(keys: String?, onListening: @escaping @Sendable () -> Void) async throws
     -> Result
   {
+    guard let configFile else { preconditionFailure("a trial run has only local workers") }
     let service = try await choosingInput().coordinator(
-      keys: keys ?? keysFolder(beside: config.path), allowsOtherPorts: false)
+      keys: keys ?? keysFolder(beside: configFile.path), allowsOtherPorts: false)
     return try result(
       await stoppingGracefully {
         try await service.run(
@@ -161,20 +201,25 @@ public struct Run: Sendable {
   private func coordinator(keys: String, allowsOtherPorts: Bool)
     -> CoordinatorService
   {
-    let io = settings.recipeIO { [reporter] in
-      try ModelSource.path(of: $0.hubName?.description ?? $0.model, reporter)
-    }
+    let log = reporter.serviceLog("coordinator")
     return CoordinatorService(
-      settings: settings, io: io, configText: config.text, runFolder: folder,
-      keysFolder: keys, resultsFrom: resultsFrom, allowsOtherPorts: allowsOtherPorts,
-      log: reporter.serviceLog("coordinator"))
+      settings: settings, runFolder: folder, keysFolder: keys, allowsOtherPorts: allowsOtherPorts,
+      log: log
+    ) { opened in
+      try DistillationProgram(
+        settings, in: opened, configText: configFile?.text ?? "", resultsFrom: resultsFrom, log: log
+      ) { encoder in
+        try ModelSource.path(of: encoder.hubName?.description ?? encoder.model, reporter)
+      }
+    }
   }
 
   private func result(_ end: RunEnd) throws -> Result {
     guard case .finished(let file) = end else {
       throw ComdError.stopped("stopped; rerun the same command to resume")
     }
-    let (report, page) = (try RunReport(runFolder: folder), folder + "/report.html")
+    let report = try RunReport(runFolder: folder)
+    let page = folder + "/report.html"
     do {
       try writeReportPage(report, runFolder: folder, toFile: page)
       reporter.info("report: \(page), as JSON: \(file)")
@@ -188,79 +233,4 @@ public struct Run: Sendable {
 
 func keysFolder(beside config: String) -> String {
   URL(filePath: config).deletingLastPathComponent().appending(path: "keys").path
-}
-
-private func text(ofFile path: String) throws -> String {
-  String(decoding: try Data(contentsOf: URL(filePath: path)), as: UTF8.self)
-}
-
-// MARK: - The config file of a run that has options
-
-extension RunOptions {
-  /// The text of the config file as it was written, which shows whether the user has edited it.
-  private static let savedFact = "options_config"
-
-  /// Makes the settings, and keeps them in a config file, from which a cluster can resume the run.
-  func save(as path: String, in folder: String, after earlier: String?, _ reporter: Reporter) throws
-    -> ClusterSettings
-  {
-    let exists = FileManager.default.fileExists(atPath: path)
-    let saved = exists ? try ClusterSettings.load(file: path) : nil
-    let settings = try settings(in: folder, saved: saved, after: earlier, reporter)
-    let config = "# Written by comd from the options of this run.\n" + settings.redacted
-    // A config file has no key for the resolution of a student without a task: it names the result.
-    let isShrunkHere = pixels != nil && settings.task == nil
-    // Options have the bounds of their keys, and their files have to exist.
-    let written = try ClusterSettings.parse(
-      config, file: path, inputs: isShrunkHere ? .unchecked : .mustExist)
-    if written == saved { return settings }
-    if let saved { try requireReplaceable(saved, by: settings, at: path, in: folder) }
-    try settings.requireEnoughImages()
-    // Otherwise a misspelled or unsupported model name would be saved.
-    for model in [teacher.model, isShrunkHere ? student ?? "" : settings.models.student.path]
-    where hubName(model) != nil {
-      _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
-    }
-    var shrunk: Model?
-    if isShrunkHere, !exists, let pixels, let student {
-      try requireNew("--resolution", folder: settings.models.student.path, isModelFile)
-      shrunk = try shrunkModel(student, resolution: pixels, reporter)
-    }
-    let store = try RunStore(folder: folder)
-    defer { store.close() }
-    try shrunk?.save(folder: settings.models.student.path)
-    try store.setFact(Self.savedFact, config)
-    try write(Data(config.utf8), toFile: path)
-    reporter.info("saved these options as \(path)")
-    return settings
-  }
-
-  /// Until a task's run has started, as after a preview, its options may change. Budget, prices
-  /// and the verdict's target always may, and so may the agreement and the limit of `comd label`.
-  private func requireReplaceable(
-    _ saved: ClusterSettings, by settings: ClusterSettings, at path: String, in folder: String
-  ) throws {
-    let store = try? RunStore(reading: folder)
-    let isUnedited = try store?.fact(Self.savedFact) == text(ofFile: path)
-    if try settings.task != nil && isUnedited && store?.phase() == .preparing { return }
-    let (old, new) = try (settingsByKey(saved.redacted), settingsByKey(settings.redacted))
-    let keys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
-    let isLabeling = saved.task?.agreement != nil && settings.task?.agreement != nil
-    let free =
-      ["budget", "task.allow_blank_images", "task.target"]
-      + (isLabeling ? ["task.agreement", "task.max_teacher_requests"] : [])
-    if isUnedited, keys.allSatisfy({ free.contains($0) || $0.contains(".price") }) { return }
-    let changes = keys.sorted().prefix(3).map {
-      "\($0) was \(old[$0] ?? "not set"), and is now \(new[$0] ?? "not set")"
-    }
-    let next =
-      ". To train the next student with its answers and its validation set, add "
-      + "`--results-from \(folder)` and another --dir"
-    throw ComdError.invalidInput(
-      "\(path) has other settings than these options"
-        + (changes.isEmpty ? "" : " (\(changes.joined(separator: "; ")))")
-        + (settings.task?.agreement == nil
-          ? ". To resume the run, pass `--config \(path)`" : ". To resume it, pass its options")
-        + (settings.task == nil ? "" : next))
-  }
 }

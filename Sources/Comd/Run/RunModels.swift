@@ -1,14 +1,14 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import Hub
-import RecipeFiles
-package import Settings
-import Store
-import Transformer
+import ComdHub
+import ComdRecipes
+package import ComdSettings
+import ComdStore
+import ComdTransformer
 
-extension ClusterSettings {
+extension RunSettings {
   /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
   /// templates filled in. Logs the run's estimated cost before downloading weights.
   ///
@@ -17,88 +17,73 @@ extension ClusterSettings {
   ///   - earlier: the run of `--results-from`.
   package func withModels(
     of runFolder: String? = nil, after earlier: String? = nil, _ reporter: Reporter
-  ) throws -> ClusterSettings {
+  ) throws -> RunSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
     var settings = self
     if let store { try settings.inspectImages(in: store, after: earlier, reporter) }
-    var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
-    var answering: Precision?
+    if classifier != nil { try settings.resolveClassifier(in: store, reporter) }
+    try settings.resolveLocalModels(in: store, reporter)
+    settings.fitFineTuningToStudent(reporter)
+    try settings.applyPixelMapping()
+    try settings.limitTeacher(reporter)
+    if let store, classifier == nil { try settings.applyStudentResolution(in: store) }
+    return settings
+  }
+
+  /// Finds the folder, the chat template and the precision of each local model, and downloads the
+  /// weights that are missing.
+  private mutating func resolveLocalModels(in store: RunStore?, _ reporter: Reporter) throws {
+    // The closure below changes `self`, so it reads from a copy.
+    let configured = self
+    var downloads = HubDownloads(store: store, isWhole: engine != nil, reporter: reporter)
     var sources: [ModelRole: ModelSource] = [:]
-    func findSource(of model: ModelSettings, followsAdapter: Bool) throws -> ModelSource {
-      try ModelSource(model.path, model.hubName, followsAdapter: followsAdapter) { named in
-        var name = named
-        let fact = "commit_\(name)"
-        name.revision = try store?.fact(fact) ?? name.revision
-        let snapshot = try HubSnapshot.fetchMetadata(of: name, isWhole: engine != nil, reporter)
-        if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
-        return snapshot
+    var studentPrecision = task?.studentPrecision
+    try updateLocalModels { model, role in
+      let isExternal = configured.isExternal(role)
+      let source = try ModelSource(model.path, model.hubName, followsAdapter: !isExternal) {
+        try downloads.add($0)
       }
-    }
-    if classifier != nil { answering = try settings.resolveClassifier(in: store, reporter) }
-    let encoder = try encoderDistillation.map {
-      try findSource(of: $0.teacher, followsAdapter: true)
-    }
-    try settings.updateLocalModels { model, role in
-      let source = try findSource(of: model, followsAdapter: !isExternal(role))
-      if source.adapter != nil, role == .student, engine != nil {
+      if source.adapter != nil, role == .student, configured.engine != nil {
         throw ComdError.failed(
           "models.student is a PEFT adapter, which an external `engine:` may ignore; merge it with "
             + "`comd model convert \(model.path) --out FOLDER`, and use that folder")
       }
       sources[role] = source
       model.path = try source.path()
-      // External programs can use chat templates that comd does not support.
-      if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
-      guard model.usesDefaultPrecision, !isExternal(role) else { return }
-      let fastest = defaultPrecision(ofModel: model.path, allows8Bit: role != .student)
-      model.precision =
-        try store?.pinnedPrecision(named: role.rawValue, unlessStarted: fastest) ?? fastest
-      if role == .student, task != nil {
+      if isExternal {
+        // External programs can use chat templates that comd does not support.
+        try? model.findChatTemplate()
+        return
+      }
+      try model.findChatTemplate()
+      guard model.usesDefaultPrecision else { return }
+      try model.choosePrecision(for: role, in: store, reporter)
+      if role == .student, configured.task != nil {
         // A task's student is validated in the precision in which it will be used.
         let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
-        answering = try store?.pinnedPrecision(named: "answering", unlessStarted: lowest)
-      }
-      model.usesDefaultPrecision = false
-      if model.precision != .f32 {
-        reporter.info(
-          "the \(role.rawValue) computes in \(model.precision.rawValue) (precision: auto)")
+        studentPrecision = try store?.pinnedPrecision(named: "answering", unlessStarted: lowest)
       }
     }
-    let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }
-    if bytes > 0 {
+
+    if downloads.missingBytes > 0 {
       for role in ModelRole.allCases where !isExternal(role) { try sources[role]?.checkSupport() }
-      reporter.info("\(short(Double(bytes) / 1e9)) GB will be downloaded")
+      reporter.info("\(short(Double(downloads.missingBytes) / 1e9)) GB will be downloaded")
       if engine == nil, task == nil {
-        for line in try runForecast(settings) { reporter.info(line) }
+        for line in try RunForecast(self).sentences() { reporter.info(line) }
       }
     }
-    for (fact, snapshot) in snapshots {
-      try snapshot.fetchWeights(reporter)
-      try store?.setFact(fact, snapshot.commit)
-    }
+    try downloads.fetchWeights()
     // The folder of an adapted model now includes the weights.
-    try settings.updateLocalModels { model, role in
-      model.path = try sources[role]?.path() ?? model.path
+    try updateLocalModels { model, role in
+      if let source = sources[role] { model.path = try source.path() }
     }
-    if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
-    settings.task?.studentPrecision = answering
-    settings.fitFineTuningToStudent(reporter)
-    try settings.applyPixelMapping()
-    try settings.limitTeacher(reporter)
-    if let store, classifier == nil {
-      try settings.prepareStudent(in: store, after: earlier, reporter)
-    }
-    return settings
+    task?.studentPrecision = studentPrecision
   }
 
-  /// Fetches and checks the configs of a classifier's encoders. Their weights are downloaded only
-  /// when they are tried.
-  ///
-  /// - Returns: the precision of its answers; nil for the configured one.
-  private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws
-    -> Precision?
-  {
+  /// Fetches and checks the configs of a classifier's encoders, and chooses its precisions. The
+  /// weights of an encoder are downloaded only when it is tried.
+  private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws {
     if task?.resolution.isAdjusted == true {
       throw ComdError.invalidInput("--resolution: a classifier neither pads nor trims images")
     }
@@ -106,25 +91,28 @@ extension ClusterSettings {
     for var encoder in classifier?.encoders ?? [] {
       if let pixels = task?.resolution.side { encoder.pixels = pixels }
       if var name = encoder.hubName {
-        let fact = "commit_\(name)"
-        name.revision = try store?.fact(fact) ?? name.revision
+        let fact = commitFact(of: name)
+        if let commit = try store?.fact(fact) { name.revision = commit }
         let snapshot = try HubSnapshot.fetchMetadata(of: name, reporter)
         try store?.setFact(fact, snapshot.commit)
         name.revision = snapshot.commit
-        (encoder.folder, encoder.hubName) = (snapshot.folder, name)
+        encoder.folder = snapshot.folder
+        encoder.hubName = name
       }
+      // This throws if the encoder does not support the resolution or the number of layers.
       _ = try ClassifierConfig(encoder)
       if !encoders.contains(encoder) { encoders.append(encoder) }
     }
     classifier?.encoders = encoders
-    guard models.student.usesDefaultPrecision else { return nil }
-    let (training, answering) = (
-      fastestPrecision(allows8Bit: false), fastestPrecision(allows8Bit: true)
-    )
+
+    guard models.student.usesDefaultPrecision else { return }
+    let training = fastestPrecision(allows8Bit: false)
+    let answering = fastestPrecision(allows8Bit: true)
     models.student.precision =
       try store?.pinnedPrecision(named: "student", unlessStarted: training) ?? training
     models.student.usesDefaultPrecision = false
-    return try store?.pinnedPrecision(named: "answering", unlessStarted: answering)
+    task?.studentPrecision = try store?.pinnedPrecision(
+      named: "answering", unlessStarted: answering)
   }
 
   /// Limits the images of a task's local teacher, which may otherwise cut even a small one into 17
@@ -143,6 +131,45 @@ extension ClusterSettings {
   }
 }
 
+/// The Hub models of a run. All are listed before any weights are downloaded, so that the user
+/// learns their total size first.
+private struct HubDownloads {
+  private let store: RunStore?
+  /// Whether all files of a repository are needed, as by an external engine.
+  private let isWhole: Bool
+  private let reporter: Reporter
+  private var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
+
+  init(store: RunStore?, isWhole: Bool, reporter: Reporter) {
+    self.store = store
+    self.isWhole = isWhole
+    self.reporter = reporter
+  }
+
+  var missingBytes: Int64 { snapshots.reduce(0) { $0 + Int64($1.snapshot.missingBytes) } }
+
+  /// Fetches a model's metadata, at the commit with which the run has started.
+  mutating func add(_ name: HubName) throws -> HubSnapshot {
+    let fact = commitFact(of: name)
+    var pinned = name
+    if let commit = try store?.fact(fact) { pinned.revision = commit }
+    let snapshot = try HubSnapshot.fetchMetadata(of: pinned, isWhole: isWhole, reporter)
+    if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
+    return snapshot
+  }
+
+  /// Downloads the weights, and pins the run to their commits.
+  func fetchWeights() throws {
+    for (fact, snapshot) in snapshots {
+      try snapshot.fetchWeights(reporter)
+      try store?.setFact(fact, snapshot.commit)
+    }
+  }
+}
+
+/// The name under which a run stores the commit of a Hub model.
+private func commitFact(of name: HubName) -> String { "commit_\(name)" }
+
 extension RunStore {
   /// The precision of a model for which none is configured. A run that has not started stores
   /// `fastest`.
@@ -150,12 +177,24 @@ extension RunStore {
     -> Precision
   {
     let name = "precision_\(use)"
-    if try phase() == .preparing { try setFact(name, fastest.rawValue) }
+    if try !hasStarted() { try setFact(name, fastest.rawValue) }
     return try fact(name).flatMap(Precision.init) ?? .f32
   }
 }
 
 extension ModelSettings {
+  /// Replaces `precision: auto` by the fastest precision that the role allows.
+  fileprivate mutating func choosePrecision(
+    for role: ModelRole, in store: RunStore?, _ reporter: Reporter
+  ) throws {
+    let fastest = defaultPrecision(ofModel: path, allows8Bit: role != .student)
+    precision = try store?.pinnedPrecision(named: role.rawValue, unlessStarted: fastest) ?? fastest
+    usesDefaultPrecision = false
+    if precision != .f32 {
+      reporter.info("the \(role.rawValue) computes in \(precision.rawValue) (precision: auto)")
+    }
+  }
+
   /// Needs no weights. Unreadable files are reported later, when the run is prepared.
   fileprivate mutating func findChatTemplate() throws {
     let files = path.hasSuffix(".gguf") ? try? ModelFiles(path) : nil

@@ -1,11 +1,11 @@
-import BlobStore
-import Distillation
-import Domain
-import Executors
-import Settings
-import Store
-import Transformer
-import WorkerRuntime
+import ComdBlobStore
+import ComdDistillation
+import ComdDomain
+import ComdExecutors
+import ComdSettings
+import ComdStore
+import ComdTransformer
+import ComdWorkerRuntime
 
 // What a run needs of this machine. Unreadable models are reported later, when the run is prepared.
 
@@ -26,7 +26,7 @@ extension Run {
   /// are not counted: they leave most of the free space.
   func requireDiskSpace(workers: Int) throws {
     guard settings.classifier == nil, settings.engine == nil, settings.method.iterations > 0,
-      try RunStore(reading: folder).phase() == .preparing,
+      try !RunStore(reading: folder).hasStarted(),
       let outline = try? ModelOutline(settings.models.student.path)
     else { return }
     let arguments = settings.finetune

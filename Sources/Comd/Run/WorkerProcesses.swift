@@ -1,5 +1,5 @@
-import BlobStore
-import Executors
+import ComdBlobStore
+import ComdExecutors
 import Foundation
 
 /// Starts, supervises and stops the worker processes of `comd run`.

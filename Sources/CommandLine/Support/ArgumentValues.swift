@@ -1,5 +1,5 @@
 import Foundation
-import Locations
+import ComdLocations
 
 // Rules for the values of all commands' arguments, so that no option has to repeat them.
 
@@ -25,21 +25,30 @@ func withPathsResolved(_ arguments: [String]) -> [String] {
 
 /// The API keys and the URLs with secrets on a command line.
 struct ArgumentSecrets {
-  /// `place` is the argument's index; `value` is the argument, or its part after `=`.
-  private let found: [(place: Int, value: String, shown: String)]
+  private struct Secret {
+    /// The argument's index.
+    var place: Int
+    /// The argument, or its part after `=`.
+    var value: String
+    /// What messages show instead of the value.
+    var shown: String
+  }
+
+  private let found: [Secret]
 
   init(_ arguments: [String]) {
     found = values(of: arguments).enumerated().compactMap { place, given in
       let (flag, value) = given
       if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@|[^?\s]+\?[\w-]+=/) != nil {
         let url = RedactedURL(value)
-        return url.secrets.isEmpty ? nil : (place, value, url.description)
+        return url.secrets.isEmpty
+          ? nil : Secret(place: place, value: value, shown: url.description)
       }
       // A placeholder such as `EMPTY` is no secret, and may occur in unrelated text.
-      let isKey =
-        flag.hasSuffix("-key") && value.count >= 6 && value.prefixMatch(of: /env:|file:/) == nil
-        || value.wholeMatch(of: /(sk-|hf_)[A-Za-z0-9_-]{20,}/) != nil
-      return isKey ? (place, value, "KEY") : nil
+      let namesSource = value.prefixMatch(of: /env:|file:/) != nil
+      let isGivenAsKey = flag.hasSuffix("-key") && value.count >= 6 && !namesSource
+      let looksLikeKey = value.wholeMatch(of: /(sk-|hf_)[A-Za-z0-9_-]{20,}/) != nil
+      return isGivenAsKey || looksLikeKey ? Secret(place: place, value: value, shown: "KEY") : nil
     }
   }
 
@@ -50,10 +59,10 @@ struct ArgumentSecrets {
 
   /// Overwrites the secrets in this process's command line, which `ps` shows to every user.
   static func hideFromProcessList() {
-    for (place, value, _) in ArgumentSecrets(CommandLine.arguments).found {
-      guard let argument = CommandLine.unsafeArgv[place] else { continue }
+    for secret in ArgumentSecrets(CommandLine.arguments).found {
+      guard let argument = CommandLine.unsafeArgv[secret.place] else { continue }
       let length = Int(strlen(argument))
-      let count = min(value.utf8.count, length)
+      let count = min(secret.value.utf8.count, length)
       (argument + length - count).update(repeating: CChar(UInt8(ascii: "*")), count: count)
     }
   }

@@ -1,10 +1,10 @@
 public import ArgumentParser
 import Comd
-public import Distillation
-import Domain
+public import ComdDistillation
+import ComdDomain
 import Foundation
-public import Settings
-import Store
+public import ComdSettings
+import ComdStore
 
 extension FloatFormat: ExpressibleByArgument {}
 extension SelectionRule: ExpressibleByArgument {}
@@ -22,9 +22,8 @@ struct PortRange: ExpressibleByArgument {
 
   init?(argument: String) {
     let ends = argument.components(separatedBy: "-").map { Int($0) }
-    guard let first = ends[0], let last = ends.last ?? nil, ends.count <= 2, first <= last,
-      (0...65_535).contains(first), last <= 65_535
-    else { return nil }
+    guard ends.count <= 2, let first = ends[0], let last = ends[ends.count - 1] else { return nil }
+    guard 0 <= first, first <= last, last <= 65_535 else { return nil }
     ports = first...last
   }
 

@@ -1,9 +1,9 @@
 import Comd
-import Executors
+import ComdExecutors
 import Foundation
 import Logging
-import Settings
-import Locks
+import ComdSettings
+import ComdLocks
 
 /// Like `untilStopped`, while a separate process serves the run's dashboard, so that no request,
 /// however large or malicious, can disturb the run. The run continues if that cannot start.
@@ -51,7 +51,8 @@ private func keepDashboard(_ options: [String]) async throws {
     }
     let exit = await withTaskCancellationHandler(operation: page.wait) { page.end() }
     // Ctrl-C terminates the dashboard together with the run.
-    if Task.isCancelled || exit.isSignal && [SIGINT, SIGTERM].contains(exit.status) { return }
+    let wasStopped = exit.isSignal && [SIGINT, SIGTERM].contains(exit.status)
+    if Task.isCancelled || wasStopped { return }
     let line = "comd: the dashboard ended with \(exit); it restarts automatically"
     if isNew(line) { log(line, .warning) }
     try await Task.sleep(for: pauses.next(afterRunning: .now - start))
@@ -61,7 +62,8 @@ private func keepDashboard(_ options: [String]) async throws {
 /// Exponential backoff for restarts: the delay doubles each time the process exits early.
 struct RestartPauses {
   private var next = Self.first
-  private static let (first, last) = (Duration.seconds(1), Duration.seconds(300))
+  private static let first = Duration.seconds(1)
+  private static let last = Duration.seconds(300)
 
   mutating func next(afterRunning time: Duration) -> Duration {
     if time > Self.last { next = Self.first }

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
 import Logging
-import Settings
-import WorkerRuntime
+import ComdSettings
+import ComdWorkerRuntime
 
 /// The exit codes of every command.
 enum ExitStatus: Int32 {

@@ -1,6 +1,6 @@
 import Comd
 import Foundation
-import Locks
+import ComdLocks
 
 /// The progress display on standard error. On a terminal, it is one or more lines redrawn in place;
 /// otherwise, a plain line is printed every few seconds while it changes.

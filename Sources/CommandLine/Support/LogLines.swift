@@ -1,7 +1,7 @@
 import Comd
-import Executors
+import ComdExecutors
 import Foundation
-import Locks
+import ComdLocks
 package import Logging
 
 /// The level that `COMD_LOG` names.
@@ -79,7 +79,7 @@ let logsJSON = ProcessInfo.processInfo.environment["COMD_LOG_FORMAT"] == "json"
 
 /// A line of a machine-readable log.
 struct LogObject: Codable {
-  /// In ISO 8601, in UTC.
+  /// The time in UTC, in the format of ISO 8601.
   var time = Date.now.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
   var level: String
   /// The source: `coordinator`, `worker`, or `comd` for the command itself.

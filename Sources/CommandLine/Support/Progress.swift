@@ -1,8 +1,8 @@
 import ArgumentParser
 package import Comd
-import CoordinatorCore
+import ComdCoordinatorCore
 import Foundation
-import Locks
+import ComdLocks
 import Logging
 
 /// Shows the library's events on standard error.
@@ -52,15 +52,17 @@ struct PhaseBars {
 
   /// - Returns: the last line of the phase before, if that has just ended and has had work.
   mutating func update(_ status: StatusReport, at now: ContinuousClock.Instant) -> String? {
-    let (new, old) = (status.progress, current)
+    let new = status.progress
+    let old = current
     let isSame = new.title == old?.progress.title
-    let isRolledBack =
-      training?.name == status.training?.name && training?.steps ?? 0 > status.training?.steps ?? 0
+    let stepsBefore = training?.steps ?? 0
+    let stepsNow = status.training?.steps ?? 0
+    let isRolledBack = training?.name == status.training?.name && stepsBefore > stepsNow
     training = status.training
     // Between its last job and the next phase, a phase may look empty.
     if !isSame || new.total > 0 { current = (new, isSame ? old?.since ?? now : now) }
     guard !isSame, !isRolledBack, let (last, since) = old, last.total > 0 else { return nil }
-    // Without a count: the phase may have got more jobs since its last status.
+    // The line has no count, because the phase may have got more jobs since its last status.
     return "\(last.title)  \(bar(1))  in \(clock((now - since) / .seconds(1)))"
   }
 }
@@ -85,7 +87,8 @@ extension StatusReport {
   /// The progress bar and, if there is one, the reason why it does not move.
   fileprivate var progressLines: [String] {
     if let preparing { return [ProgressUpdate(preparing).text] }
-    let (shown, count) = (progress, workers.count { $0.isEndpoint != true })
+    let shown = progress
+    let count = workers.count { $0.isEndpoint != true }
     // Whether another encoder is tried depends on the result of this one.
     let left = phase.hasPrefix("probing") ? "left for these features" : "left"
     let parts: [String?] = [

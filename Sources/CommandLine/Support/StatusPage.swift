@@ -1,7 +1,7 @@
 import Comd
-import CoordinatorCore
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
 
 extension StatusReport {
@@ -17,8 +17,9 @@ extension StatusReport {
 /// The status of a run as lines: the phase and what it waits for, pools and jobs, the workers, and
 /// the latest events.
 ///
-/// - Parameter rows: the height of the page; workers that do not fit are only counted.
-func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [String] {
+/// - Parameter rows: the height of the page, or nil if it has no limit. Workers that do not fit are
+///   only counted.
+func statusPage(_ status: StatusReport, rows: Int? = nil, hasEvents: Bool = true) -> [String] {
   var lines = ["run \(status.run): \(status.progressText)"]
   if let eta = status.runEtaSeconds, eta >= 1 {
     let end = Date().addingTimeInterval(eta).timeIntervalSince1970
@@ -33,7 +34,8 @@ func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [S
     "jobs        \(jobs.waiting) queued, \(jobs.leased) leased, \(jobs.done) done, "
       + "\(jobs.quarantined) quarantined; \(jobs.reassigned) reassigned, "
       + "\(jobs.speculated) speculated (this phase)")
-  for server in status.servers ?? [] where rows > 16 {
+  let hasRoomForTokens = rows.map { $0 > 16 } ?? true
+  for server in status.servers ?? [] where hasRoomForTokens {
     lines.append(
       "tokens      \(server.role): \(server.promptTokens) in, \(server.replyTokens) out, "
         + "\(server.requests) requests"
@@ -42,14 +44,13 @@ func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [S
   if let training = status.training {
     lines.append("training    \(phaseTitle(training.name)): \(training.doing)")
   }
-  if let end = status.journalEnd { lines.append("journal     ended: \(end)") }
   let happened = !hasEvents ? [] : status.recent.map { "\(timeOfDay($0.at))  \($0.what)" }
   // Reserve a line below the page for the cursor.
-  let tableRows = rows == .max ? Int.max : max(3, rows - lines.count - min(happened.count, 4) - 4)
-  lines += workerLines(status.workers, rows: tableRows)
-  let left = rows == .max ? Int.max : rows - lines.count - 3
-  if !happened.isEmpty, left > 0 {
-    lines += ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
+  let tableRows = rows.map { max(3, $0 - lines.count - min(happened.count, 4) - 4) }
+  lines += workerLines(status.workers, rows: tableRows ?? status.workers.count)
+  let eventRows = rows.map { $0 - lines.count - 3 } ?? happened.count
+  if !happened.isEmpty, eventRows > 0 {
+    lines += ["", "recent events"] + happened.suffix(eventRows).map { "  \($0)" }
   }
   // Sanitized, so that text reported by a worker cannot inject lines.
   return lines.map(\.printableLine)
@@ -76,6 +77,12 @@ private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String
   return lines
 }
 
-private func timeOfDay(_ seconds: Double) -> Substring {
-  written(Date(timeIntervalSince1970: seconds)).suffix("HH:mm:ss".count)
+/// The local time, to the second.
+///
+/// - Parameter seconds: since 1970.
+private func timeOfDay(_ seconds: Double) -> String {
+  let formatter = DateFormatter()
+  formatter.locale = Locale(identifier: "en_US_POSIX")
+  formatter.dateFormat = "HH:mm:ss"
+  return formatter.string(from: Date(timeIntervalSince1970: seconds))
 }

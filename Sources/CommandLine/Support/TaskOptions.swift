@@ -1,11 +1,11 @@
 public import ArgumentParser
 import Comd
-import Datasets
-public import Formats
+import ComdDatasets
+public import ComdFormats
 import Foundation
-import Locations
-public import Settings
-import Tasks
+import ComdLocations
+public import ComdSettings
+import ComdTasks
 
 /// The options that define a task.
 struct TaskOptions: ParsableArguments {
@@ -117,9 +117,9 @@ struct EndpointOptions: ParsableArguments {
         KeySource(written: $0)
           ?? .environment(hide($0, of: "--teacher-api-key", in: "COMD_TEACHER_API_KEY"))
       }, price: teacherPrice)
-    (teacher.budget, teacher.extraBody, teacher.resolution) = (
-      budget, teacherExtraBody, teacherResolution
-    )
+    teacher.budget = budget
+    teacher.extraBody = teacherExtraBody
+    teacher.resolution = teacherResolution
     return teacher
   }
 
@@ -136,8 +136,9 @@ struct EndpointOptions: ParsableArguments {
 
 extension TokenPrice: ExpressibleByArgument {
   public init?(argument: String) {
-    let prices = argument.components(separatedBy: ",").map { Double($0) ?? -1 }
-    guard prices.count == 2, prices.allSatisfy((0...1e9).contains) else { return nil }
+    let parts = argument.components(separatedBy: ",")
+    let prices = parts.compactMap { Double($0) }.filter((0...1e9).contains)
+    guard parts.count == 2, prices.count == 2 else { return nil }
     self.init(input: prices[0], output: prices[1])
   }
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import Settings
+import ComdSettings
 
 /// The error for a command line that names an unknown command, with the most similar name; nil if
 /// the command exists.

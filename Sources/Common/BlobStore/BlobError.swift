@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// An error reading or storing a blob or a related file. Caused by the environment, not by a bug.

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// Content-addressed files, named by their SHA-256: images, models, datasets, checkpoints.

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// The list of blobs that make up a training checkpoint. It is itself a blob, written after all

@@ -1,6 +1,6 @@
 import Dispatch
-public import Domain
-import Locks
+public import ComdDomain
+import ComdLocks
 
 /// The chunk size of blobs; the last chunk may be shorter. Also the block size for file I/O.
 public let chunkBytes = 1 << 20
@@ -11,7 +11,7 @@ public let chunkBytes = 1 << 20
 /// A single-chunk blob needs no list: its name is the digest of that chunk.
 public struct ChunkList: Hashable, Sendable {
   public let size: Int64
-  /// At least one: an empty blob has one empty chunk.
+  /// The digest of each chunk. There is at least one, because an empty blob has one empty chunk.
   public let digests: [Digest]
 
   public var count: Int { digests.count }

@@ -1,10 +1,27 @@
 import Foundation
 
-/// The umask that the process started with; nil until `claim` has replaced it.
-private nonisolated(unsafe) var userUmask: mode_t?
-/// Guards `userUmask` and the process's umask.
+/// What `claim` does to the umask of the process.
+private enum UmaskPolicy {
+  /// The process belongs to a program that uses comd as a library.
+  case unchanged
+  case restrictOnClaim
+  case restricted(userUmask: mode_t)
+}
+
+private nonisolated(unsafe) var umaskPolicy = UmaskPolicy.unchanged
+/// Guards `umaskPolicy` and the process's umask.
 private let umaskLock = NSLock()
 private let privateUmask: mode_t = 0o077
+
+/// From the first `claim` on, every file that the process creates is readable only by its owner,
+/// even in a shared folder, except within `withUserUmask`.
+///
+/// The umask belongs to the whole process, so only a program's `main` calls this.
+public func restrictUmaskOnClaim() {
+  umaskLock.withLock {
+    if case .unchanged = umaskPolicy { umaskPolicy = .restrictOnClaim }
+  }
+}
 
 /// Reserves fixed file names in a folder, so that the program may later overwrite and delete them.
 ///
@@ -12,8 +29,8 @@ private let privateUmask: mode_t = 0o077
 /// first, and only if none of the reserved names exists. So if the marker is present, the program
 /// created the reserved files, even if it was killed partway.
 ///
-/// After this call, every file that the process creates is readable only by its owner, even in a
-/// shared folder, except within `withUserUmask`.
+/// A new or empty folder becomes private, and with it everything in it. A folder that has other
+/// files keeps its mode: see `restrictUmaskOnClaim`.
 ///
 /// - Parameters:
 ///   - folder: created if it does not exist, readable only by its owner.
@@ -23,8 +40,9 @@ private let privateUmask: mode_t = 0o077
 /// - Throws: `BlobError.taken` if one of the names is already in use.
 public func claim(_ folder: String, marker: String, names: [String]) throws(BlobError) {
   umaskLock.withLock {
-    let before = umask(privateUmask)
-    userUmask = userUmask ?? before
+    if case .restrictOnClaim = umaskPolicy {
+      umaskPolicy = .restricted(userUmask: umask(privateUmask))
+    }
   }
   try naming(folder) {
     try makeFolder(folder)
@@ -53,8 +71,8 @@ public func claim(_ folder: String, marker: String, names: [String]) throws(Blob
 public func withUserUmask<Value>(_ body: () throws -> Value) throws -> Value {
   umaskLock.lock()
   defer { umaskLock.unlock() }
-  guard let user = userUmask else { return try body() }
-  umask(user)
+  guard case .restricted(let userUmask) = umaskPolicy else { return try body() }
+  umask(userUmask)
   defer { umask(privateUmask) }
   return try body()
 }

@@ -93,7 +93,7 @@ private struct OpenFile: ~Copyable {
   private let size: Int64
 
   init(_ path: String) throws {
-    // Without blocking: the name may be that of a pipe.
+    // The file is opened without blocking, because the name may be that of a pipe.
     let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard descriptor >= 0 else { throw posixError(path) }
     var status = stat()
@@ -101,7 +101,9 @@ private struct OpenFile: ~Copyable {
       close(descriptor)
       throw BlobError.io(path: path, reason: "it is not a regular file")
     }
-    (self.descriptor, self.path, size) = (descriptor, path, Int64(status.st_size))
+    self.descriptor = descriptor
+    self.path = path
+    size = Int64(status.st_size)
   }
 
   deinit { close(descriptor) }

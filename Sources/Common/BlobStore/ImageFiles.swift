@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 extension InputImage {

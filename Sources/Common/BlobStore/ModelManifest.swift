@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// Why a model manifest is invalid.
@@ -37,7 +37,7 @@ public struct ModelManifest: Hashable, Sendable {
     }
   }
 
-  /// Sorted by path.
+  /// The model's files, sorted by path.
   public let files: [File]
 
   private static let header = "comd-manifest-1"

@@ -1,6 +1,6 @@
-public import Domain
+public import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 
 /// `SEEK_DATA` of Linux's `lseek`, which Swift does not import.
 private let seekData: Int32 = 3

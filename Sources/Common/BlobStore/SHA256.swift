@@ -1,5 +1,5 @@
-import COpenSSL
-public import Domain
+import CComdOpenSSL
+public import ComdDomain
 
 extension Digest {
   /// SHA-256 of the bytes.

@@ -1,6 +1,6 @@
-public import Domain
+public import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 
 /// Blobs that workers have uploaded but that the run does not reference yet.
 ///
@@ -40,7 +40,8 @@ public final class Uploads: Sendable {
   public func receive(
     _ blob: Digest, size: Int64, of worker: String, within bytesMax: Int64
   ) throws(BlobError) -> BlobWriter {
-    let (folder, final) = (folder(worker), place(blob, worker))
+    let folder = folder(worker)
+    let final = place(blob, worker)
     return try naming(folder) {
       try makeFolder(folder)
       let temporary = final + PartialBlob.suffix

@@ -1,3 +1,8 @@
+/// Which model's answer comes first in the judge's prompt.
+public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
+  case teacherFirst, studentFirst
+}
+
 /// The judge's score scale, from worst to best.
 public let scoreScale = 1...10
 /// `scoreScale` as a continuous range, for means and expected values.
@@ -14,7 +19,8 @@ public struct JudgeScores: Hashable, Sendable, CustomStringConvertible {
   /// - Precondition: both are within `hundredthsRange`.
   public init(hundredths first: Int, _ second: Int) {
     precondition(Self.hundredthsRange ~= first && Self.hundredthsRange ~= second)
-    (firstHundredths, secondHundredths) = (first, second)
+    firstHundredths = first
+    secondHundredths = second
   }
 
   /// Clamps two scores to `scoreRange` and rounds them; NaN becomes the lowest score.
@@ -27,14 +33,15 @@ public struct JudgeScores: Hashable, Sendable, CustomStringConvertible {
 
   /// Assigns the scores to teacher and student.
   public func pair(in order: PresentationOrder) -> ScorePair {
-    let (first, second) = (Double(firstHundredths) / 100, Double(secondHundredths) / 100)
+    let first = Double(firstHundredths) / 100
+    let second = Double(secondHundredths) / 100
     return switch order {
     case .teacherFirst: ScorePair(teacher: first, student: second)
     case .studentFirst: ScorePair(teacher: second, student: first)
     }
   }
 
-  /// Like `7.43 2.08`.
+  /// The two scores, as in `7.43 2.08`.
   public var description: String {
     [firstHundredths, secondHundredths].map { "\($0 / 100).\($0 / 10 % 10)\($0 % 10)" }
       .joined(separator: " ")

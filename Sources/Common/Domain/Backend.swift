@@ -25,11 +25,12 @@ public struct Reply: Hashable, Sendable {
   public var cost: WorkCost?
 
   public init(_ outcome: JobOutcome, cost: WorkCost? = nil) {
-    (self.outcome, self.cost) = (outcome, cost)
+    self.outcome = outcome
+    self.cost = cost
   }
 }
 
-/// Counts what an endpoint is sent for one answer: retries, hedged requests and probes, too.
+/// Counts what an endpoint is sent for one answer: retries, hedged requests and checks, too.
 public protocol RequestMeter: Sendable {
   /// Counts a request before it is sent, as one whose tokens are unknown.
   ///
@@ -45,7 +46,7 @@ public protocol RequestMeter: Sendable {
 /// An encoded image, such as a JPEG file. It is read only when a backend needs its pixels, so that
 /// waiting requests take little memory.
 public struct InputImage: Sendable {
-  /// For error messages.
+  /// What error messages call the image.
   public var name: String
   /// SHA-256 of the encoded image, by which prompts refer to it.
   public var digest: Digest
@@ -57,7 +58,10 @@ public struct InputImage: Sendable {
     name: String, digest: Digest, path: String? = nil,
     read: @escaping @Sendable () throws -> [UInt8]
   ) {
-    (self.name, self.digest, self.path, self.read) = (name, digest, path, read)
+    self.name = name
+    self.digest = digest
+    self.path = path
+    self.read = read
   }
 }
 

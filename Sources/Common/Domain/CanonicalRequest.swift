@@ -44,14 +44,20 @@ extension GenerationRequest {
     }
     func texts() throws -> [String] { try list { try reader.field().text } }
     _ = reader.skip(header)
+    // The precision f32 has no tag.
+    func precision() -> Precision {
+      if reader.skip([1]) { return .bf16 }
+      if reader.skip([2]) { return .int8 }
+      if reader.skip([3]) { return .w8a8 }
+      return .f32
+    }
     try self.init(
       model: reader.digest(), prompt: Prompt(list { try reader.part() }),
       sampling: Sampling(
         temperature: Double(bitPattern: reader.bigEndian(8)),
         topP: Double(bitPattern: reader.bigEndian(8)),
         maxTokens: Int(clamping: reader.bigEndian(8)), seed: reader.bigEndian(8), stops: texts()),
-      precision: reader.skip([1])
-        ? .bf16 : reader.skip([2]) ? .int8 : reader.skip([3]) ? .w8a8 : .f32)
+      precision: precision())
     switch reader.isAtEnd ? nil : try reader.field() {
     case (16, let lead)?: form = .scores(lead: lead)
     case (17, let lead)?: form = .choice(try texts(), lead: lead)

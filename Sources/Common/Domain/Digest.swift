@@ -5,7 +5,7 @@ public struct Digest: Hashable, Comparable, Sendable, CustomStringConvertible {
 
   public init(words: (UInt64, UInt64, UInt64, UInt64)) { self.words = words }
 
-  /// Nil unless there are exactly 32 bytes.
+  /// Returns nil unless there are exactly 32 bytes.
   @inlinable
   public init?(bytes: some Collection<UInt8>) {
     guard bytes.count == 32 else { return nil }
@@ -18,7 +18,7 @@ public struct Digest: Hashable, Comparable, Sendable, CustomStringConvertible {
     self.init(words: (word(), word(), word(), word()))
   }
 
-  /// Nil unless `hex` is 64 hexadecimal digits.
+  /// Returns nil unless `hex` is 64 hexadecimal digits.
   public init?(hex: some StringProtocol) {
     let digits = hex.utf8.map(hexValue)
     guard digits.count == 64, !digits.contains(nil) else { return nil }

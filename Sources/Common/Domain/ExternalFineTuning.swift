@@ -25,8 +25,13 @@ public struct ExternalFineTuning: Hashable, Sendable {
     student: Digest, samples: Digest, command: String, batch: Int, epochs: Int,
     learningRate: Double, seed: Int
   ) {
-    (self.student, self.samples, self.command) = (student, samples, command)
-    (self.batch, self.epochs, self.learningRate, self.seed) = (batch, epochs, learningRate, seed)
+    self.student = student
+    self.samples = samples
+    self.command = command
+    self.batch = batch
+    self.epochs = epochs
+    self.learningRate = learningRate
+    self.seed = seed
   }
 
   /// The hyperparameters, by the names of their placeholders in the command.

@@ -1,5 +1,5 @@
 // Number formats, adapters and stop reasons, which the engine uses without importing `Domain`.
-@_exported public import ModelTypes
+@_exported public import ComdModelTypes
 
 /// A segment of a prompt. Text is never tokenized into special tokens, whatever it contains.
 public enum PromptPart: Hashable, Codable, Sendable {

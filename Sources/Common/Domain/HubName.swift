@@ -12,7 +12,8 @@ public struct HubName: Hashable, Sendable, CustomStringConvertible {
     let halves = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
     let parts = halves.map { $0.split(separator: "/", omittingEmptySubsequences: false) }
     guard parts[0].count == 2, parts.joined().allSatisfy(Self.isPlain) else { return nil }
-    (owner, name) = (String(parts[0][0]), String(parts[0][1]))
+    owner = String(parts[0][0])
+    name = String(parts[0][1])
     revision = halves.count > 1 ? String(halves[1]) : "main"
     // The examples' folders count as paths even if they do not exist.
     if ["models", "runs"].contains(owner) || name.hasSuffix(".gguf") || exists(owner) {

@@ -8,6 +8,9 @@ public enum JobRequest: Hashable, Sendable {
     if case .generation(let request) = self { request } else { nil }
   }
 
+  /// Whether the job runs an external trainer, which may take hours.
+  public var isFineTuning: Bool { generation == nil }
+
   /// What a worker must have loaded to run the job.
   public var served: ServedModel {
     switch self {

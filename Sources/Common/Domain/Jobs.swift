@@ -1,101 +1,53 @@
-/// Which model's answer comes first in the judge's prompt.
-public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
-  case teacherFirst, studentFirst
-}
-
-/// The purpose of a job. All but the last are generation jobs, differing only in model and prompt.
-public enum JobKind: Hashable, Sendable {
-  /// Generates instruction `turn` (from 0) about an image, in a run that has only images.
-  case firstInstruction(image: Digest, turn: Int)
-  case teacherAnswer(InstructionID)
-  case studentAnswer(InstructionID, iteration: Int)
-  /// `attempt` starts at 1 and increases whenever the judge's reply cannot be parsed.
-  case judgement(InstructionID, iteration: Int, order: PresentationOrder, attempt: Int)
-  /// A judgment of a pair (from 0) of the judge check. `attempt` is 2 if the judge is asked in
-  /// another way, because its replies had no scores.
-  case judgeCheck(pair: Int, order: PresentationOrder, attempt: Int)
-  /// The student's answer to one of this iteration's candidates, by its index.
-  case candidate(Int, iteration: Int)
-  /// The features of an image, from one of the encoders that a classifier may have, by its index.
-  case features(image: Digest, encoder: Int, iteration: Int)
-  /// Generates a new instruction from this one.
-  case newInstruction(from: InstructionID, iteration: Int)
-  /// Item `item` (from 0) of the evaluation set at index `set` in the settings.
-  case evaluation(EvaluationSubject, set: Int, item: Int, iteration: Int)
-  /// A request outside any run, by the number that its caller has given it. It is never stored.
-  case prediction(Int)
-  /// Fine-tunes the student with an external trainer; see `ExternalFineTuning`.
-  case fineTuning(iteration: Int)
-
-  /// Whether the job runs an external trainer, which may take hours.
-  public var isFineTuning: Bool { if case .fineTuning = self { true } else { false } }
-
-  /// The job's instruction; nil if it is not about one of the pools.
-  public var question: InstructionID? {
-    switch self {
-    case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
-      .newInstruction(let id, _):
-      id
-    case .firstInstruction, .judgeCheck, .candidate, .features, .evaluation, .prediction,
-      .fineTuning:
-      nil
-    }
-  }
-
-  public var role: ModelRole {
-    switch self {
-    case .firstInstruction, .teacherAnswer, .evaluation(.teacher, _, _, _): .teacher
-    case .judgement, .judgeCheck: .judge
-    case .newInstruction: .augmentor
-    case .studentAnswer, .candidate, .features, .evaluation(.student, _, _, _),
-      .evaluation(.studentBlind, _, _, _), .prediction, .fineTuning:
-      .student
-    }
-  }
-}
-
 /// A model's role in the method. Judge and augmentor default to the teacher.
 public enum ModelRole: String, Hashable, Codable, Sendable, CaseIterable {
   case teacher, judge, augmentor, student
 }
 
-/// The model that is evaluated. The raw value is the name in reports.
-public enum EvaluationSubject: String, Hashable, Sendable, CaseIterable {
-  case teacher, student
-  /// The student without the images: a text-only baseline.
-  case studentBlind = "student-blind"
+/// A named list of related requests, such as the teacher's answers. A recipe finds its requests
+/// again after a restart by their array and their index in it, as in the job arrays of Slurm.
+public struct JobArray: Hashable, Sendable {
+  /// What the indices stand for. It only decides how a job is described to the user.
+  public enum Unit: Int, Hashable, Sendable {
+    case item
+    /// The index is the instruction's number.
+    case instruction
+    /// A job is described by the image of its request.
+    case image
+  }
+
+  /// The name is unique within a run.
+  public var name: String
+  /// The role to which the costs of the requests are attributed.
+  public var role: ModelRole
+  public var unit: Unit
+
+  public init(_ name: String, role: ModelRole, unit: Unit = .item) {
+    self.name = name
+    self.role = role
+    self.unit = unit
+  }
+
+  public subscript(index: Int) -> JobLabel { JobLabel(array: self, index: index) }
 }
 
-/// The images whose features one vision encoder has to compute.
-public struct FeatureJobs: Hashable, Codable, Sendable {
-  /// As in `JobKind.features`.
-  public var encoder: Int
-  public var model: Digest
-  public var precision: Precision
-  /// The features of one image.
-  public var count: Int
-  public var images: [Digest] = []
-
-  public init(encoder: Int, model: Digest, precision: Precision, count: Int) {
-    (self.encoder, self.model, self.precision, self.count) = (encoder, model, precision, count)
-  }
-
-  public func request(about image: Digest) -> GenerationRequest {
-    GenerationRequest(ServedModel(model, precision), image: image, form: .features(count: count))
-  }
+/// The place of a request in its `JobArray`.
+public struct JobLabel: Hashable, Sendable {
+  public var array: JobArray
+  /// It is not negative, and the indices of an array may have gaps.
+  public var index: Int
 }
 
 /// A unit of work that is leased to one worker at a time.
 public struct Job: Hashable, Sendable {
   public var id: JobID
-  public var purpose: JobKind
+  public var label: JobLabel
   /// SHA-256 of `request.canonicalBytes`.
   public var address: Digest
   public var request: JobRequest
 
-  public init(id: JobID, purpose: JobKind, address: Digest, request: JobRequest) {
+  public init(id: JobID, label: JobLabel, address: Digest, request: JobRequest) {
     self.id = id
-    self.purpose = purpose
+    self.label = label
     self.address = address
     self.request = request
   }

@@ -28,7 +28,8 @@ public struct Message<Image: Hashable & Codable & Sendable>: Hashable, Codable, 
   public static func user(
     _ text: String, images: [Image] = [], placement: ImagePlacement = .beforeQuestion
   ) -> Self {
-    let (text, images) = ([Part.text(text)], images.map(Part.image))
+    let text = [Part.text(text)]
+    let images = images.map(Part.image)
     return Self(role: .user, parts: placement == .beforeQuestion ? images + text : text + images)
   }
 

@@ -82,7 +82,7 @@ public struct TrainingExport: Hashable, Sendable {
 /// A worker that another one cannot connect to.
 public struct UnreachablePeer: Hashable, Sendable {
   public var worker: WorkerID
-  /// Like "tcp://10.0.0.7:7702: Connection refused".
+  /// Why the link has failed, such as "tcp://10.0.0.7:7702: Connection refused".
   public var reason: String
   public init(worker: WorkerID, reason: String) {
     self.worker = worker
@@ -159,7 +159,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
 }
 
 /// The wire protocol version; incremented with every incompatible change.
-public let protocolVersion = 17
+public let protocolVersion = 18
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -8,7 +8,7 @@ public struct Moment: Hashable, Comparable, Sendable {
 
   public init(nanoseconds: Int64) { self.init(sinceStart: .nanoseconds(nanoseconds)) }
 
-  /// Converts a clock reading, at a resolution of 0.1 ms to keep the journal small.
+  /// Converts a clock reading at a resolution of 0.1 ms.
   public init(measured time: Duration) {
     self.init(nanoseconds: Moment(sinceStart: time).nanoseconds / 100_000 * 100_000)
   }

@@ -13,7 +13,9 @@ private struct Mark {
   let opening: Opening
 
   init(_ begin: String, _ end: String, _ opening: Opening = .inReplyOrPrompt) {
-    (self.begin, self.end, self.opening) = (begin, end, opening)
+    self.begin = begin
+    self.end = end
+    self.opening = opening
   }
 }
 
@@ -106,7 +108,8 @@ extension Bytes {
   fileprivate func begins(with text: String) -> Bool { withoutIndent.starts(with: text.utf8) }
 
   fileprivate func removing(_ text: String) -> Bytes {
-    var (kept, rest) = ("", self)
+    var kept = ""
+    var rest = self
     while let found = rest.firstRange(of: text.utf8) {
       kept += Substring(rest[..<found.lowerBound])
       rest = rest[found.upperBound...]

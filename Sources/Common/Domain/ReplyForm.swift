@@ -80,14 +80,16 @@ extension ReplyForm {
     switch self {
     case .text, .json, .features: preconditionFailure("this format has no allowed texts")
     case .scores:
-      var (first, second) = (0.0, 0.0)
+      var first = 0.0
+      var second = 0.0
       for (index, probability) in probabilities.enumerated() {
         first += probability * Double(scoreScale.lowerBound + index / scoreScale.count)
         second += probability * Double(scoreScale.lowerBound + index % scoreScale.count)
       }
       scores = JudgeScores(first, second)
     case .preference:
-      let (worst, best) = (scoreRange.lowerBound, scoreRange.upperBound)
+      let worst = scoreRange.lowerBound
+      let best = scoreRange.upperBound
       let first = worst + (best - worst) * probabilities[0]
       scores = JudgeScores(first, worst + best - first)
     case .choice(let texts, _), .classification(let texts, _):

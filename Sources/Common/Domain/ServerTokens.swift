@@ -6,14 +6,18 @@ public struct ServerTokens: Codable, Hashable, Sendable {
   public var requests: Int
   public var promptTokens: Int
   public var replyTokens: Int
-  /// In the currency of the configured prices; nil if none are set.
+  /// The cost in the currency of the configured prices, or nil if no prices are set.
   public var cost: Double?
 
   public init(
     role: String, model: String? = nil, requests: Int, promptTokens: Int, replyTokens: Int,
     cost: Double?
   ) {
-    (self.role, self.model, self.requests) = (role, model, requests)
-    (self.promptTokens, self.replyTokens, self.cost) = (promptTokens, replyTokens, cost)
+    self.role = role
+    self.model = model
+    self.requests = requests
+    self.promptTokens = promptTokens
+    self.replyTokens = replyTokens
+    self.cost = cost
   }
 }

@@ -33,7 +33,8 @@ public struct TokenUsage: Hashable, Sendable {
 
   /// Takes back one `unreported` request.
   public mutating func release() {
-    (requests, uncounted) = (max(0, requests - 1), max(0, uncounted - 1))
+    requests = max(0, requests - 1)
+    uncounted = max(0, uncounted - 1)
   }
 
   /// Whether more than a few requests were made and none reported its usage.

@@ -1,7 +1,8 @@
 /// The setting `trainable`: which weights are trained. All others are frozen.
 public enum Trainable: Int, Hashable, Codable, Sendable, CaseIterable {
   case projector, projectorAndLanguage, all, visionAndProjector
-  /// Of a classifier. They are fitted in closed form, so its training run has no steps.
+  /// Only the heads of a classifier are trained. They are fitted in closed form, so the training
+  /// run has no steps.
   case heads
 }
 
@@ -34,9 +35,6 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   public var gradientFormat: FloatFormat = .f32
   /// LoRA adapters to train instead of the language model's weights; nil trains the weights.
   public var adapters: LoRAConfig?
-  /// For encoder distillation, the model whose image tokens the student learns to reproduce; nil
-  /// trains on next-token prediction.
-  public var encoderTeacher: Digest?
   /// How a classifier's images are varied from epoch to epoch.
   public var augmentation = ImageAugmentation()
   /// With `adapters`, the learning rate of the projector; nil for `learningRate`.
@@ -291,7 +289,7 @@ public struct StepVote: Hashable, Sendable {
   /// Mean loss over the trained tokens of the global batch.
   public var loss: Double
   public var tokens: Int64
-  /// In shard order.
+  /// The sums, in the order of their shards.
   public var sums: [ShardSum]
   /// The compute time of the member's own virtual ranks. Ranks reused from an earlier attempt at
   /// the step count as the mean of the others; zero if all were reused.

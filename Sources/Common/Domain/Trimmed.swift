@@ -13,8 +13,8 @@ public func trimmed(_ text: String) -> String {
 
 public func trimmed(_ text: Substring) -> String { trimmed(String(text)) }
 
-/// As `trimmed`, but the first of several lines keeps its indentation, as in code or a table. A
-/// single space is none: many models begin every reply with one.
+/// Trims an answer like `trimmed`, but the first of several lines keeps its indentation, as in code
+/// or a table. A single space is not indentation, because many models begin every reply with one.
 public func trimmedAnswer(_ text: String) -> String {
   let body = trimmed(text)
   let indent = text.prefix(while: \.isWhitespace).reversed().prefix { !$0.isNewline }.reversed()

@@ -7,7 +7,7 @@ public final class ChildProcess: Sendable {
     /// The exit code, or the number of the signal.
     public var status: Int32
     public var isSignal: Bool
-    /// Like `signal 9` and `exit code 1`.
+    /// How the process has ended, such as `signal 9` or `exit code 1`.
     public var description: String { "\(isSignal ? "signal" : "exit code") \(status)" }
   }
 
@@ -39,13 +39,16 @@ public final class ChildProcess: Sendable {
     input: Pipe? = nil, output: Any = FileHandle.nullDevice, errors: Any = FileHandle.standardError
   ) throws {
     process.executableURL = program.map { URL(filePath: $0) } ?? Bundle.main.executableURL
-    (process.arguments, process.environment) = (arguments, environment)
+    process.arguments = arguments
+    process.environment = environment
     process.standardInput = input ?? FileHandle.nullDevice as Any
-    (process.standardOutput, process.standardError) = (output, errors)
+    process.standardOutput = output
+    process.standardError = errors
     // Otherwise the child itself would keep its input open.
     if let input { _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC) }
     // The child would inherit this thread's signal mask, and a shell hangs if SIGCHLD is blocked.
-    var (none, before) = (sigset_t(), sigset_t())
+    var none = sigset_t()
+    var before = sigset_t()
     sigemptyset(&none)
     pthread_sigmask(SIG_SETMASK, &none, &before)
     defer { pthread_sigmask(SIG_SETMASK, &before, nil) }
@@ -61,7 +64,7 @@ public final class ChildProcess: Sendable {
 
   public var id: Int32 { process.processIdentifier }
 
-  /// Nil while it runs.
+  /// How the process has ended, or nil while it runs.
   public var exit: Exit? { alive.wait(timeout: .now()) == .success ? waitBlocking() : nil }
 
   public func waitBlocking() -> Exit {

@@ -1,5 +1,5 @@
 import Dispatch
-import Locks
+import ComdLocks
 
 /// A blocking, order-preserving parallel map on all cores. Worthwhile if each element takes
 /// microseconds or more.

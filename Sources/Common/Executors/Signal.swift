@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// Wakes one waiting task. If none is waiting, the next `wait` returns at once.
 public final class Signal: Sendable {

@@ -6,12 +6,14 @@ import Glibc
 /// half a second takes an hour longer. If no thread is waiting, the next `wait` returns at once.
 public final class ThreadSignal: Sendable {
   /// The two ends of a pipe; `poll` reports when it contains data.
-  private let (out, into): (Int32, Int32)
+  private let out: Int32
+  private let into: Int32
 
   public init() {
     var ends: [Int32] = [-1, -1]
     precondition(pipe(&ends) == 0, "out of file descriptors for a ThreadSignal")
-    (out, into) = (ends[0], ends[1])
+    out = ends[0]
+    into = ends[1]
     for end in ends {
       _ = fcntl(end, F_SETFD, FD_CLOEXEC)
       _ = fcntl(end, F_SETFL, O_NONBLOCK)

@@ -29,7 +29,10 @@ public struct JSONMember: Hashable, Sendable {
   public var name: String
   public var value: JSONValue
 
-  public init(name: String, value: JSONValue) { (self.name, self.value) = (name, value) }
+  public init(name: String, value: JSONValue) {
+    self.name = name
+    self.value = value
+  }
 }
 
 extension JSONValue {

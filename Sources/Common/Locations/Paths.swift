@@ -57,7 +57,8 @@ private func linkTarget(_ path: String) -> String? {
   return String(cString: real)
 }
 
-/// From the user database; nil if there is no such user. The empty name is this process's user.
+/// Looks up a user's home folder in the user database, and returns nil if there is no such user.
+/// The empty name is this process's user.
 private func homeFolder(of user: String) -> String? {
   withUnsafeTemporaryAllocation(of: CChar.self, capacity: 16_384) { buffer in
     guard let start = buffer.baseAddress else { return nil }

@@ -18,7 +18,8 @@ public struct RedactedCommand: Sendable, CustomStringConvertible {
       let parts = word.split(separator: "=", maxSplits: 1)
       let isAssignment = parts.count == 2 && isName(parts[0])
       guard isAssignment || before.hasPrefix("-") else { continue }
-      let (name, value) = isAssignment ? (parts[0], parts[1]) : (before, word)
+      let name = isAssignment ? parts[0] : before
+      let value = isAssignment ? parts[1] : word
       let secret = value.trimmingCharacters(in: ["\"", "'"])
       // Shorter values, such as that of `--eos-token 2`, would also match unrelated text.
       if isName(name), suggestsSecret(name), secret.count >= 6, !secret.hasPrefix("$"),

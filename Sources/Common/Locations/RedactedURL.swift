@@ -26,15 +26,18 @@ public struct RedactedURL: Sendable, CustomStringConvertible {
     let tail = rest.dropFirst(authority.count)
     guard host.wholeMatch(of: /(\[[0-9A-Fa-f:.]+\]|[^:]*)(:[0-9]*)?/) != nil else {
       // Probably a password with an unescaped `/`, `?` or `#`: its end is unknown.
-      (description, withoutLogin) = ("\(scheme)…", url)
+      description = "\(scheme)…"
+      withoutLogin = url
       add(rest, isCredential: true)
       return
     }
-    (description, withoutLogin) = ("\(scheme)\(host)", "\(scheme)\(host)\(tail)")
+    description = "\(scheme)\(host)"
+    withoutLogin = "\(scheme)\(host)\(tail)"
     if host.count < authority.count {
       let information = authority.dropLast(host.count + 1)
       let parts = information.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-      let (user, password) = (parts[0], parts.count > 1 ? parts[1] : "")
+      let user = parts[0]
+      let password = parts.count > 1 ? parts[1] : ""
       login = decoded(user) + ":" + decoded(password)
       add(user, isCredential: password.isEmpty)
       add(password, isCredential: true)

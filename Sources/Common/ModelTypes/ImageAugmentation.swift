@@ -8,6 +8,8 @@ public struct ImageAugmentation: Hashable, Codable, Sendable {
   public var colorJitter = 0.0
 
   public init(cropScale: Double = 1, flips: Bool = false, colorJitter: Double = 0) {
-    (self.cropScale, self.flips, self.colorJitter) = (cropScale, flips, colorJitter)
+    self.cropScale = cropScale
+    self.flips = flips
+    self.colorJitter = colorJitter
   }
 }

@@ -26,7 +26,9 @@ public struct LoRAConfig: Hashable, Codable, Sendable {
     rank: Int = 16, alpha: Double = 32, targets: Set<AdaptedLayer> = Set(AdaptedLayer.allCases)
   ) {
     precondition(rank > 0, "a rank above 0 expected, \(rank) given")
-    (self.rank, self.alpha, self.targets) = (rank, alpha, targets)
+    self.rank = rank
+    self.alpha = alpha
+    self.targets = targets
   }
 
   /// The targets in the order of `AdaptedLayer.allCases`.

@@ -29,7 +29,7 @@ public struct ONNXGraph: Sendable {
   public var inputs: [Port] = []
   public var outputs: [Port] = []
   public var metadata: [String: String] = [:]
-  /// In topological order.
+  /// The nodes, in topological order.
   public private(set) var nodes: [Node] = []
   public private(set) var constants: [(name: String, shape: [Int], values: Values)] = []
 

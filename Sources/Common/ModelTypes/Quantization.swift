@@ -23,7 +23,9 @@ public struct QuantizationFormat: Hashable, Sendable {
   public static let superBlock = 256
 
   public init(bits: Int, block: Int, hasOffsets: Bool, scales: Scales) {
-    (self.bits, self.block, self.hasOffsets) = (bits, block, hasOffsets)
+    self.bits = bits
+    self.block = block
+    self.hasOffsets = hasOffsets
     self.scales = scales
   }
 
@@ -43,7 +45,7 @@ public struct QuantizedRow: Sendable {
   public var codes: [UInt8]
   /// One for each block, or for each super-block.
   public var scales: [Float]
-  /// Like `scales`; empty without offsets.
+  /// The offsets, laid out like `scales`. The list is empty if the format has none.
   public var offsets: [Float]
   /// For each block, the factors for its super-block's scale and offset; empty without
   /// super-blocks.

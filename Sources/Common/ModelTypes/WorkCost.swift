@@ -6,12 +6,12 @@
 public struct WorkCost: Hashable, Codable, Sendable {
   /// Input tokens of prompts or samples, including image tokens.
   public var tokensRead = 0
-  /// Of these, how many were in the prefix cache.
+  /// How many of those tokens were in the prefix cache.
   public var tokensCached = 0
   public var tokensWritten = 0
   /// Images in prompts or samples.
   public var images = 0
-  /// Of these, how many were cache hits that skipped the vision tower.
+  /// How many of those images were in the feature cache, and so skipped the vision tower.
   public var imagesCached = 0
   /// Time in the decoder layers for prompt tokens.
   public var prefillSeconds = 0.0
@@ -21,7 +21,8 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public var headSeconds = 0.0
   /// Time for decoding images and running a frozen vision tower.
   public var towerSeconds = 0.0
-  /// Of this, the time for decoding images. Only a classifier measures it.
+  /// The part of the vision tower's time that went into decoding images. Only a classifier measures
+  /// it.
   public var imageSeconds = 0.0
   /// Time in forward and backward passes.
   public var trainingSeconds = 0.0

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// Answers as classes: what the heads of a classifier mean.
 ///
@@ -8,7 +8,7 @@ public struct ClassHeads: Hashable, Sendable {
   public struct Head: Hashable, Sendable {
     /// The path of a field, like `card.suit`, or of a set's member, like `tags.red`.
     public let name: String
-    /// One for each class.
+    /// The label of each class.
     public let labels: [String]
   }
 
@@ -27,7 +27,7 @@ public struct ClassHeads: Hashable, Sendable {
 
   /// A wider range of integers is a number to be read or counted, and not a set of classes.
   private static let integersMax = 32
-  /// Of all heads together.
+  /// The most classes of all heads together.
   public static let classesMax = 4_096
   private static let wholeAnswer = "answer"
 
@@ -37,16 +37,18 @@ public struct ClassHeads: Hashable, Sendable {
   /// The number of classes of each head.
   public var sizes: [Int] { heads.map(\.labels.count) }
 
-  /// One for each class of each head: `suit: hearts`, or only the choice if there are no fields.
+  /// The label of each class of each head, such as `suit: hearts`. For a list of choices, it is
+  /// only the choice.
   public var labels: [String] {
     heads.flatMap { head in head.labels.map { root == .choice ? $0 : "\(head.name): \($0)" } }
   }
 
   public init(choices: [String]) {
-    (heads, root) = ([Head(name: Self.wholeAnswer, labels: choices)], .choice)
+    heads = [Head(name: Self.wholeAnswer, labels: choices)]
+    root = .choice
   }
 
-  /// Nil if a part of the schema is not made of classes, such as a string.
+  /// Returns nil if a part of the schema is not made of classes, as a string is not.
   public init?(_ schema: JSONSchema) {
     var heads: [Head] = []
     func label(_ value: [UInt8]) -> String {
@@ -81,7 +83,8 @@ public struct ClassHeads: Hashable, Sendable {
     guard let root = part(schema, at: []),
       (1...Self.classesMax).contains(heads.reduce(0) { $0 + $1.labels.count })
     else { return nil }
-    (self.heads, self.root) = (heads, root)
+    self.heads = heads
+    self.root = root
   }
 
   private static func values(of schema: JSONSchema) -> [[UInt8]]? {
@@ -118,7 +121,8 @@ public struct ClassHeads: Hashable, Sendable {
   /// - Parameter logprobs: for each head, one for each class.
   public func answer(_ logprobs: [[Float]]) -> (text: String, logprob: Double) {
     precondition(logprobs.map(\.count) == sizes, "one logprob for each class expected")
-    var (remaining, total) = (logprobs[...], 0.0)
+    var remaining = logprobs[...]
+    var total = 0.0
     func best() -> Int {
       let head = remaining.removeFirst()
       let index = head.indices.reduce(0) { head[$1] > head[$0] ? $1 : $0 }

@@ -43,9 +43,11 @@ public struct JSONMatcher: Sendable {
   /// Whether nothing more can follow.
   public var isFinished: Bool { if case .empty = stack { true } else { false } }
 
-  /// Few bytes that complete the document; none if it is complete.
+  /// A short sequence of bytes that completes the document. It is empty if the document is
+  /// complete.
   public var completion: [UInt8] {
-    var (bytes, rest) = ([UInt8](), stack)
+    var bytes = [UInt8]()
+    var rest = stack
     while case .top(let expected, let below) = rest {
       bytes += expected.completion
       rest = below
@@ -70,12 +72,13 @@ public struct JSONMatcher: Sendable {
 }
 
 extension JSONMatcher.Expected {
-  /// What replaces a part, in order. Unless `isRead`, the byte is offered to that.
+  /// The parts that replace an expected part, in order. Unless `isRead`, the byte has not been
+  /// consumed, and is offered to the first of them.
   fileprivate typealias Step = (next: [Self], isRead: Bool)
 
   private static let hex: [ClosedRange<UInt8>] = [48...57, 65...70, 97...102]
 
-  /// Nil if the byte is not allowed.
+  /// Offers a byte to this part, and returns nil if it is not allowed here.
   fileprivate func step(_ byte: UInt8) -> Step? {
     let character = Unicode.Scalar(byte)
     switch self {
@@ -105,7 +108,7 @@ extension JSONMatcher.Expected {
       return #""\/bfnrt"#.utf8.contains(byte) ? ([], true) : nil
     case .codeUnit:
       guard Self.hex.contains(where: { $0.contains(byte) }) else { return nil }
-      // No surrogates: a lone one is not Unicode.
+      // Surrogates are not allowed, because a lone one is not Unicode.
       let second = character == "d" || character == "D" ? [48...55] : Self.hex
       return ([.byte(second), .byte(Self.hex), .byte(Self.hex)], true)
     case .items(let item, let count, let isFirst):

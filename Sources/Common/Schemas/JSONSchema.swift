@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// The subset of JSON Schema that Pydantic and Zod write. Constrained decoding enforces all of it
 /// but `checked`.

@@ -1,13 +1,16 @@
 import Foundation
-public import JSON
+public import ComdJSON
 
 /// A schema is invalid, or has a keyword that is not supported.
 public struct SchemaError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// Of the keyword, such as `properties.color.pattern`; empty for the whole schema.
+  /// The path of the keyword, such as `properties.color.pattern`. It is empty for the whole schema.
   public var path: String
   public var reason: String
 
-  public init(path: String, reason: String) { (self.path, self.reason) = (path, reason) }
+  public init(path: String, reason: String) {
+    self.path = path
+    self.reason = reason
+  }
 
   public var description: String { path.isEmpty ? reason : "\(path): \(reason)" }
 }
@@ -49,20 +52,24 @@ private struct Keywords {
     return values
   }
 
+  /// Reads a pair of keywords that limit a count.
+  ///
   /// - Parameter noun: `Length` for `minLength` and `maxLength`.
   mutating func counts(_ noun: String) throws(SchemaError) -> ClosedRange<Int> {
-    var bounds = [0, Int.max]
-    for (index, name) in ["min" + noun, "max" + noun].enumerated() {
-      guard let value = take(name) else { continue }
-      guard case .integer(let count) = value, count >= bounds[0] else {
-        throw problem(name, "must be an integer of at least \(bounds[0]), got \(value.kind)")
-      }
-      bounds[index] = Int(count)
-    }
-    guard bounds[0] <= SchemaReader.itemsMax else {
+    let least = try count("min" + noun, atLeast: 0) ?? 0
+    let most = try count("max" + noun, atLeast: least) ?? Int.max
+    guard least <= SchemaReader.itemsMax else {
       throw problem("min" + noun, "must be at most \(SchemaReader.itemsMax)")
     }
-    return bounds[0]...bounds[1]
+    return least...most
+  }
+
+  private mutating func count(_ name: String, atLeast least: Int) throws(SchemaError) -> Int? {
+    guard let value = take(name) else { return nil }
+    guard case .integer(let count) = value, count >= least else {
+      throw problem(name, "must be an integer of at least \(least), got \(value.kind)")
+    }
+    return Int(count)
   }
 
   mutating func bounds(_ inclusive: String, _ exclusive: String) throws(SchemaError)
@@ -111,7 +118,8 @@ private struct SchemaReader {
   }()
 
   let root: JSONValue
-  private var (schemas, literalBytes) = (0, 0)
+  private var schemas = 0
+  private var literalBytes = 0
 
   init(root: JSONValue) { self.root = root }
 
@@ -259,88 +267,114 @@ private struct SchemaReader {
     switch type {
     case "null": return JSONSchema(oneOf: [.null])
     case "boolean": return .boolean
-    case "string":
-      if case .string(let name) = keywords.take("format"), let pattern = Self.formats[name] {
-        checks.append(.pattern("^" + pattern.replacing(#"\d"#, with: "[0-9]") + #"\z"#))
-      }
-      if let value = keywords.take("pattern") {
-        guard case .string(let written) = value, written.utf8.count <= Self.bytesMax,
-          // Python names groups differently, and like JavaScript allows a brace that counts
-          // nothing.
-          case let named = written.replacing("(?P<", with: "(?<"),
-          let pattern = [named, named.replacing(/[{}]/) { "\\" + $0.output }]
-            .first(where: { (try? NSRegularExpression(pattern: $0)) != nil })
-        else { throw keywords.problem("pattern", "must be a regular expression") }
-        checks.append(.pattern(pattern))
-      }
-      return .string(length: try keywords.counts("Length"))
+    case "string": return try string(&keywords, &checks)
     case "object":
-      if case let count = try keywords.counts("Properties"), count != 0 ... .max {
-        checks.append(.members(count))
-      }
-      if case .object(let patterns) = keywords.unread["patternProperties"], patterns.count == 1 {
-        keywords.unread["patternProperties"] = nil
-        keywords.unread["propertyNames"] = .members([
-          ("type", .string("string")), ("pattern", .string(patterns[0].name)),
-        ])
-        keywords.unread["additionalProperties"] = patterns[0].value
-      }
-      // A map whose keys are all required.
-      if keywords.unread["properties"] == nil, case .array(let names) = keywords.unread["required"],
-        names.count <= Self.itemsMax, let values = keywords.unread["additionalProperties"],
-        case .object = values
-      {
-        keywords.unread["properties"] = .members(
-          names.compactMap { if case .string(let name) = $0 { (name, values) } else { nil } })
-      }
-      for (name, check) in [
-        ("propertyNames", JSONSchema.Check.keys), ("additionalProperties", JSONSchema.Check.values),
-      ] {
-        guard case .object = keywords.unread[name], let value = keywords.take(name) else {
-          continue
-        }
-        let inner = try schema(value, at: keywords.path(of: name), depth: depth + 1)
-        // Beside named properties, others are dropped anyway.
-        if keywords.unread["properties"] == nil { checks.append(check(inner)) }
-      }
+      checks += try objectChecks(&keywords, depth: depth)
       return try object(&keywords, depth: depth)
-    case "integer", "number":
-      _ = keywords.take("format")
-      for factor in try keywords.bounds("multipleOf", "") {
-        guard factor.value > 0 else { throw keywords.problem("multipleOf", "must be above 0") }
-        checks.append(.multiple(of: factor.value))
+    case "integer", "number": return try number(ofType: type, &keywords, &checks)
+    default: return try array(&keywords, &checks, depth: depth)
+    }
+  }
+
+  private func string(_ keywords: inout Keywords, _ checks: inout [JSONSchema.Check])
+    throws(SchemaError) -> JSONSchema
+  {
+    if case .string(let name) = keywords.take("format"), let pattern = Self.formats[name] {
+      checks.append(.pattern("^" + pattern.replacing(#"\d"#, with: "[0-9]") + #"\z"#))
+    }
+    if let value = keywords.take("pattern") {
+      guard let pattern = Self.regularExpression(in: value) else {
+        throw keywords.problem("pattern", "must be a regular expression")
       }
-      let range = try NumberRange(
-        decimals: type == "number" ? 6 : 0, lower: keywords.bounds("minimum", "exclusiveMinimum"),
-        upper: keywords.bounds("maximum", "exclusiveMaximum"))
-      guard let range else {
-        let digits = type == "number" ? "9 digits before the point and 6 after it" : "15 digits"
-        throw keywords.problem("type", "no \(type) of up to \(digits) is within the bounds")
-      }
-      return .number(range)
-    default:
-      if keywords.take("uniqueItems") == .bool(true) { checks.append(.unique) }
-      // Before 2020, a tuple was a list of `items`.
-      let name = if case .array = keywords.unread["items"] { "items" } else { "prefixItems" }
-      let first = try schemas(keywords.list(name) ?? [], at: keywords.path(of: name), depth: depth)
-      let count = try keywords.counts("Items")
-      let rest = keywords.take("items") ?? .bool(first.isEmpty)
-      guard rest != .bool(false) else {
-        guard count.contains(first.count) else {
-          throw keywords.problem(name, "has \(first.count) items, against minItems or maxItems")
-        }
-        if first.isEmpty { return .array(.boolean, count: 0...0) }
-        if Set(first).count > 1 { checks.append(.prefix(first)) }
-        return .array(
-          Set(first).count > 1 ? JSONSchema(anyOf: first) : first[0],
-          count: first.count...first.count)
-      }
-      guard first.isEmpty else {
+      checks.append(.pattern(pattern))
+    }
+    return .string(length: try keywords.counts("Length"))
+  }
+
+  /// Translates a pattern for `NSRegularExpression`, and returns nil if it is not valid.
+  private static func regularExpression(in value: JSONValue) -> String? {
+    guard case .string(let written) = value, written.utf8.count <= bytesMax else { return nil }
+    // Python names groups differently, and like JavaScript allows a brace that counts nothing.
+    let renamed = written.replacing("(?P<", with: "(?<")
+    let withLiteralBraces = renamed.replacing(/[{}]/) { "\\" + $0.output }
+    return [renamed, withLiteralBraces].first { (try? NSRegularExpression(pattern: $0)) != nil }
+  }
+
+  private func number(
+    ofType type: String, _ keywords: inout Keywords, _ checks: inout [JSONSchema.Check]
+  ) throws(SchemaError) -> JSONSchema {
+    _ = keywords.take("format")
+    for factor in try keywords.bounds("multipleOf", "") {
+      guard factor.value > 0 else { throw keywords.problem("multipleOf", "must be above 0") }
+      checks.append(.multiple(of: factor.value))
+    }
+    let lower = try keywords.bounds("minimum", "exclusiveMinimum")
+    let upper = try keywords.bounds("maximum", "exclusiveMaximum")
+    let decimals = type == "number" ? 6 : 0
+    guard let range = NumberRange(decimals: decimals, lower: lower, upper: upper) else {
+      let digits = type == "number" ? "9 digits before the point and 6 after it" : "15 digits"
+      throw keywords.problem("type", "no \(type) of up to \(digits) is within the bounds")
+    }
+    return .number(range)
+  }
+
+  private mutating func array(
+    _ keywords: inout Keywords, _ checks: inout [JSONSchema.Check], depth: Int
+  ) throws(SchemaError) -> JSONSchema {
+    if keywords.take("uniqueItems") == .bool(true) { checks.append(.unique) }
+    // Before 2020, a tuple was a list of `items`.
+    let name = if case .array = keywords.unread["items"] { "items" } else { "prefixItems" }
+    let tuple = try schemas(keywords.list(name) ?? [], at: keywords.path(of: name), depth: depth)
+    let count = try keywords.counts("Items")
+    let furtherItems = keywords.take("items") ?? .bool(tuple.isEmpty)
+    if furtherItems != .bool(false) {
+      guard tuple.isEmpty else {
         throw keywords.problem(name, "a tuple must have no further items")
       }
-      return .array(
-        try schema(rest, at: keywords.path(of: "items"), depth: depth + 1), count: count)
+      let item = try schema(furtherItems, at: keywords.path(of: "items"), depth: depth + 1)
+      return .array(item, count: count)
     }
+    guard count.contains(tuple.count) else {
+      throw keywords.problem(name, "has \(tuple.count) items, against minItems or maxItems")
+    }
+    if tuple.isEmpty { return .array(.boolean, count: 0...0) }
+    let isMixed = Set(tuple).count > 1
+    if isMixed { checks.append(.prefix(tuple)) }
+    return .array(isMixed ? JSONSchema(anyOf: tuple) : tuple[0], count: tuple.count...tuple.count)
+  }
+
+  /// Reads the keywords of an object that decoding cannot enforce, such as those of a map. It
+  /// rewrites some forms of maps into the keywords that `object` reads.
+  private mutating func objectChecks(_ keywords: inout Keywords, depth: Int) throws(SchemaError)
+    -> [JSONSchema.Check]
+  {
+    var checks: [JSONSchema.Check] = []
+    let count = try keywords.counts("Properties")
+    if count != 0 ... .max { checks.append(.members(count)) }
+    if case .object(let patterns) = keywords.unread["patternProperties"], patterns.count == 1 {
+      keywords.unread["patternProperties"] = nil
+      keywords.unread["propertyNames"] = .members([
+        ("type", .string("string")), ("pattern", .string(patterns[0].name)),
+      ])
+      keywords.unread["additionalProperties"] = patterns[0].value
+    }
+    // A map whose keys are all required is an object with those properties.
+    if keywords.unread["properties"] == nil, case .array(let names) = keywords.unread["required"],
+      names.count <= Self.itemsMax, let values = keywords.unread["additionalProperties"],
+      case .object = values
+    {
+      keywords.unread["properties"] = .members(
+        names.compactMap { if case .string(let name) = $0 { (name, values) } else { nil } })
+    }
+    for (name, check) in [
+      ("propertyNames", JSONSchema.Check.keys), ("additionalProperties", JSONSchema.Check.values),
+    ] {
+      guard case .object = keywords.unread[name], let value = keywords.take(name) else { continue }
+      let inner = try schema(value, at: keywords.path(of: name), depth: depth + 1)
+      // Beside named properties, others are dropped anyway.
+      if keywords.unread["properties"] == nil { checks.append(check(inner)) }
+    }
+    return checks
   }
 
   private mutating func object(_ keywords: inout Keywords, depth: Int) throws(SchemaError)
@@ -354,7 +388,8 @@ private struct SchemaReader {
       throw keywords.problem("properties", "must be an object")
     }
     var properties: [JSONSchema.Property] = []
-    var (names, bytes) = (Set<JSONValue>(), 0)
+    var names = Set<JSONValue>()
+    var bytes = 0
     for member in members {
       let path = keywords.path(of: "properties." + member.name)
       guard names.insert(.string(member.name)).inserted else {

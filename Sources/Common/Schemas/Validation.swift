@@ -1,5 +1,5 @@
 import Foundation
-public import JSON
+public import ComdJSON
 
 // Documents that constrained decoding did not write: the replies of endpoints, and human labels.
 
@@ -72,7 +72,8 @@ extension JSONSchema {
     }
   }
 
-  /// Nil if a property is missing, or a check fails. `JSONMatcher` checks the rest.
+  /// Writes a value as constrained decoding would. It returns nil if a property is missing or a
+  /// check fails, and `JSONMatcher` checks the rest.
   private func written(_ value: JSONValue) -> [UInt8]? {
     func list(_ opening: String, _ items: [[UInt8]?], _ closing: String) -> [UInt8]? {
       if items.contains(nil) { return nil }
@@ -83,7 +84,7 @@ extension JSONSchema {
     case (.nullable, .null): return value.encoded(indented: false)
     case (.nullable(let other), _): return other.written(value)
     case (.union(let options), _):
-      // The option that drops the least.
+      // The option that drops the least of the value is taken.
       return options.compactMap { $0.validated(value) }.max { $0.count < $1.count }
     case (.checked(let other, let checks), var value):
       if checks.contains(.unique), case .array(let items) = value {
@@ -93,10 +94,10 @@ extension JSONSchema {
       return checks.allSatisfy { Self.passes(value, $0) } ? other.written(value) : nil
     case (.object(let properties), .object):
       let hasAny = properties.contains { value.member($0.name) != nil }
-      let members = properties.map { property in
+      let members = properties.map { property -> [UInt8]? in
         // A model that is not constrained omits what is optional.
-        (value.member(property.name) ?? (hasAny ? .null : nil)).flatMap(property.schema.written).map
-        { property.key + $0 }
+        let member = value.member(property.name) ?? (hasAny ? .null : nil)
+        return member.flatMap(property.schema.written).map { property.key + $0 }
       }
       return list("{", members, "}")
     case (_, .object(let members)):
@@ -132,7 +133,7 @@ private func contains(_ pattern: String, _ text: String) -> Bool {
   return isFound
 }
 
-/// Without an exponent or trailing zeros.
+/// Writes a number with at most six decimals, and without an exponent or trailing zeros.
 private func decimal(_ number: Double) -> [UInt8] {
   let units = Int((abs(number) * 1e6).rounded())
   var fraction = String(1_000_000 + units % 1_000_000).dropFirst()

@@ -1,10 +1,10 @@
-public import CoordinatorCore
-import Domain
-import Executors
+public import ComdCoordinatorCore
+import ComdDomain
+import ComdExecutors
 import Foundation
 import Logging
-import Store
-import Transport
+import ComdStore
+import ComdTransport
 
 /// The requests of `comd status` and similar commands, authenticated with the operator's key.
 enum AdminRequest: Codable, Sendable {

@@ -1,10 +1,10 @@
-import CoordinatorCore
-import Domain
-import Executors
-import BlobStore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExecutors
+import ComdBlobStore
 import Logging
-import WireFormat
-import Transport
+import ComdWireFormat
+import ComdTransport
 
 /// Serves blobs to workers over the bulk socket, points them to peers that have a copy, and
 /// receives uploads. Runs on its own thread, because it blocks on the disk.
@@ -70,7 +70,8 @@ actor BlobServer {
     self.blobs = blobs
     self.uploads = IncomingUploads(into: uploads, bytesMax: uploadBytesMax)
     self.fileDigests = fileDigests
-    (self.chunkLists, self.shared) = (chunkLists, shared)
+    self.chunkLists = chunkLists
+    self.shared = shared
     self.log = log
     self.onComplaint = onComplaint
   }

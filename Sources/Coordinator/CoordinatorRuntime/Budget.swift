@@ -1,12 +1,11 @@
-import BlobStore
-import CoordinatorCore
-import Distillation
-package import Domain
-package import Endpoints
+import ComdBlobStore
+import ComdCoordinatorCore
+package import ComdDomain
+package import ComdEndpoints
 import Foundation
-import Locations
-package import Settings
-package import Store
+import ComdLocations
+package import ComdSettings
+package import ComdStore
 
 /// What endpoints have cost according to a ledger, and whether they may be sent more.
 package struct Budget: Sendable {
@@ -39,13 +38,14 @@ package struct Budget: Sendable {
   private var spareRequests = Int.max
 
   /// The budget of a run.
-  package init(_ settings: ClusterSettings, store: RunStore) {
+  package init(_ settings: RunSettings, store: RunStore) {
     // The judge and the augmentor are the teacher, unless they are separate models.
     func owner(_ role: ModelRole) -> ModelRole { settings.model(of: role) == nil ? .teacher : role }
-    (ledger, amount) = (store.ledger, settings.budget)
+    ledger = store.ledger
+    amount = settings.budget
     prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
     requests = (
-      settings.task?.maxTeacherRequests ?? settings.method.maxTeacherRequests,
+      settings.teacherRequestLimit,
       ModelRole.allCases.filter { owner($0) == .teacher }
     )
     spareRequests = settings.spareTeacherRequests
@@ -53,7 +53,9 @@ package struct Budget: Sendable {
 
   /// The budget of a teacher that predicts.
   package init(_ ledger: Ledger, amount: Double?, price: TokenPrice?, requestsMax: Int?) {
-    (self.ledger, self.amount, requests) = (ledger, amount, (requestsMax, [.teacher]))
+    self.ledger = ledger
+    self.amount = amount
+    requests = (requestsMax, [.teacher])
     prices = price.map { [.teacher: $0] } ?? [:]
   }
 
@@ -68,9 +70,11 @@ package struct Budget: Sendable {
     address.pixelMapping = endpoint.pixelMapping
     let total = try ledger.totals()[role] ?? Ledger.Total()
     var options = ChatClient.Options()
-    (options.requestsMax, options.onNotice) = (endpoint.requestsMax, onNotice)
-    (options.stopsEarly, options.hasAnswered) = (true, total.answers > 0)
-    // Each start also sends up to four probes.
+    options.requestsMax = endpoint.requestsMax
+    options.onNotice = onNotice
+    options.stopsEarly = true
+    options.hasAnswered = total.answers > 0
+    // Each start also sends up to four checks.
     options.retriesMax = max(0, spareRequests - max(0, total.usage.requests - total.answers) - 4)
     // Another server of the same model may take other parameters.
     let server = Digest(hashing: "\(RedactedURL(url)) \(endpoint.model)".utf8)
@@ -102,7 +106,7 @@ package struct Budget: Sendable {
   }
 
   /// For the run's status and report; nil if no endpoint was called.
-  func servers() throws -> [ServerTokens]? {
+  package func servers() throws -> [ServerTokens]? {
     let totals = try ledger.totals()
     let servers = ModelRole.allCases.compactMap { role in
       (totals[role]?.usage).map { used in
@@ -122,14 +126,16 @@ package struct Budget: Sendable {
       throw .requests(limit)
     }
     guard let amount else { return }
-    var (cost, before) = (0.0, 0.0)
+    var cost = 0.0
+    var before = 0.0
     for role in ModelRole.allCases {
       guard let price = prices[role], var used = totals[role]?.usage else { continue }
       // Until an answer has arrived, only requests that were killed lack their usage.
       if used.isUnknown, totals[role]?.answers != 0 { throw .uncounted(role) }
       let own = price.cost(of: used) ?? 0
       if role == asking { used.release() }
-      (cost, before) = (cost + own, before + (price.cost(of: used) ?? 0))
+      cost = cost + own
+      before = before + (price.cost(of: used) ?? 0)
     }
     if cost > amount { throw .spent(before, of: amount) }
   }

@@ -1,14 +1,12 @@
-import CoordinatorCore
-import Domain
-import Store
+import ComdCoordinatorCore
+import ComdDomain
+import ComdStore
 
 extension Change {
   /// Describes the committed change in one line of the trace log.
   var words: String {
     switch self {
-    case .phase(let phase): "phase \(phase.name)"
-    case .instructionsAdded(let added, let iteration):
-      "\(added.count) instructions for iteration \(iteration)"
+    case .phase(let phase, _): "phase \(phase.name)"
     case .jobsCreated(let jobs): "\(jobs.count) jobs from \(jobs.first?.id.number ?? 0)"
     case .leased(let job, let attempt, let worker):
       "\(JobAttempt(job, attempt: attempt)) leased to \(worker)"
@@ -21,8 +19,7 @@ extension Change {
       "\(report.jobAttempt) from \(worker) \(equal ? "equals" : "differs from") the accepted one"
     case .quarantined(let job): "\(job) quarantined"
     case .discarded(let job): "\(job) discarded"
-    case .assessed(let id, let iteration, _): "\(id) assessed in iteration \(iteration)"
-    case .proposed(let id, let iteration, _): "\(id) proposed one in iteration \(iteration)"
+    case .modelWorked(let model): "model \(model) works"
     case .trainingPlanned(let plan): "\(plan.training) planned, \(plan.stepsTotal) steps"
     case .attemptOpened(let training, let attempt): "\(training) attempt \(attempt) opened"
     case .rolledBack(let training, let attempt, let toBeginning):
@@ -36,8 +33,6 @@ extension Change {
     case .checkpointed(let training, let checkpoint):
       "\(training) checkpoint at step \(checkpoint.step)"
     case .trainingFinished(let export): "\(export.training) gave model \(export.model)"
-    case .evaluated(let score):
-      "\(score.subject) has \(score.correct) of \(score.items) in iteration \(score.iteration)"
     case .workerJoined(let worker, _): "\(worker) joined"
     case .workerLeft(let worker, let reason): "\(worker) left: \(reason)"
     case .workerBusy(let worker, let milliseconds): "\(worker) busy for \(milliseconds) ms"
@@ -58,7 +53,7 @@ extension Effect {
   /// The history event for this effect, stored in the same transaction.
   var history: HistoryEvent? {
     switch self {
-    case .persist(.phase(let phase)):
+    case .persist(.phase(let phase, _)):
       HistoryEvent(kind: HistoryEvent.phase, subject: phase.name, words: "")
     case .note(.corruptsResults(let faulty)):
       HistoryEvent(kind: HistoryEvent.faultyWorker, subject: faulty.name, words: faulty.description)

@@ -1,13 +1,13 @@
-package import CoordinatorCore
+package import ComdCoordinatorCore
 import Dispatch
-import Distillation
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
+import ComdWireFormat
 import Foundation
-import BlobStore
+import ComdBlobStore
 package import Logging
-package import Store
-package import Transport
+package import ComdStore
+package import ComdTransport
 
 /// Owns the run's state machine. Handles one event at a time: persists, then sends messages.
 ///
@@ -19,20 +19,19 @@ package actor ClusterLoop: WorkerHost {
     executor.asUnownedSerialExecutor()
   }
 
-  private var machine: RunMachine
-  private let store: RunStore
+  private(set) var machine: RunMachine
+  let store: RunStore
   private let log: Logger
   /// Replaces digests in a message with file names.
   private let nameFiles: @Sendable (String) -> String
   private var start = ContinuousClock.now
   private let sweeper = DispatchQueue(label: "sweeper")
-  /// Work for `BackgroundTasks`; see `CoordinatorCore.Request`.
-  private let requests: AsyncStream<Request>.Continuation
-  private var recorder: EventRecorder
+  var inbox = RecipeInbox()
+  let inboxChanged = Signal()
+  let recipeProgress = RecipeProgress()
   private var tensorBoard: TensorBoardLog
-  private var hasToldJournalEnd = false
   /// Rebuilds the state machine from the store, as at coordinator startup.
-  private let restore: (@Sendable () throws -> (RunMachine, EventRecorder))?
+  private let restore: (@Sendable () throws -> RunMachine)?
   private var mustStartAgain = false
   /// Progress of input preparation, before there are jobs.
   private let progress: PreparationProgress
@@ -52,33 +51,26 @@ package actor ClusterLoop: WorkerHost {
 
   package init(
     machine: consuming RunMachine, store: RunStore, control: MessageServer,
-    requests: AsyncStream<Request>.Continuation, recorder: sending EventRecorder = EventRecorder(),
     progress: PreparationProgress = PreparationProgress(),
     silenceAtWork: Duration? = nil, log: Logger,
-    restore: (@Sendable () throws -> (RunMachine, EventRecorder))? = nil,
+    restore: (@Sendable () throws -> RunMachine)? = nil,
     nameFiles: @escaping @Sendable (String) -> String = { $0 }
   ) {
     self.machine = machine
     self.store = store
     connections = WorkerConnections(control, silenceAtWork: silenceAtWork, log: log)
-    (self.requests, self.progress) = (requests, progress)
-    self.recorder = recorder
+    self.progress = progress
     tensorBoard = TensorBoardLog(store: store, log: log)
     self.log = log
-    (self.nameFiles, self.restore) = (nameFiles, restore)
+    self.nameFiles = nameFiles
+    self.restore = restore
     troubles = (try? store.faultyWorkers()) ?? [:]
     forecast = PhaseHistory(phases: (try? store.phases()) ?? [])
   }
 
   private var now: Moment { Moment(measured: ContinuousClock.now - start) }
 
-  /// The only way to pass an event to the state machine; records every event with its effects.
-  private func decide(_ event: Event) -> [Effect] {
-    let now = now
-    let effects = machine.handle(event, at: now)
-    recorder.add(event, at: now, effects)
-    return effects
-  }
+  private func decide(_ event: Event) -> [Effect] { machine.handle(event, at: now) }
 
   /// Handles messages from the control socket, in order and with one transaction for all.
   package func receive(_ events: [ServerEvent]) throws {
@@ -103,7 +95,6 @@ package actor ClusterLoop: WorkerHost {
 
   package func tick() throws {
     try perform(decide(.tick))
-    if recorder.wantsFingerprint(at: now) { try storeFingerprint() }
     try noteThroughput()
   }
 
@@ -118,37 +109,20 @@ package actor ClusterLoop: WorkerHost {
     noted = (results, date)
   }
 
-  /// Handles the result of a request, or an operator's command.
+  /// Handles a recipe's call, an operator's command, or a message of a worker in this process.
   package func handle(_ event: Event) throws {
     try perform(decide(event))
   }
 
-  /// Flushes the pending events. If that fails, only events without state changes are lost.
-  package func finishRecording() { try? storeFingerprint() }
-
-  func storeFingerprint() throws {
-    recorder.addFingerprint(of: machine, at: now)
-    try recording { try recorder.commit([], history: [], to: store) }
-  }
-
-  /// Runs work that stores events. After a failure, pending events must not reach the journal:
-  /// their changes may be missing.
-  private func recording(_ work: () throws -> Void) throws {
-    do {
-      try work()
-    } catch {
-      recorder.stop("\(error)")
-      throw error
-    }
-    if let end = recorder.end, !hasToldJournalEnd {
-      hasToldJournalEnd = true
-      warn("the journal ends here, the run continues: \(end)")
-    }
-  }
-
   package func status() -> StatusReport {
     var status = machine.status()
-    (status.recent, status.journalEnd) = (recent, recorder.end)
+    status.recent = recent
+    let figures = recipeProgress.figures
+    status.iterations = figures.iterations
+    status.tuningPool = figures.tuningPool
+    status.cachePool = figures.cachePool
+    status.judged = figures.judged
+    status.difficult = figures.difficult
     for (place, worker) in status.workers.enumerated() {
       status.workers[place].dropped = connections.dropped[worker.name] ?? 0
     }
@@ -156,7 +130,7 @@ package actor ClusterLoop: WorkerHost {
     status.troubles? += troubles.sorted { $0.key < $1.key }.map(\.value)
     let date = Date().timeIntervalSince1970
     let left = forecast.remaining(
-      in: machine.phase, left: status.etaSeconds, iterations: status.iterations, at: date)
+      in: machine.phase, left: status.etaSeconds, expected: figures.phases, at: date)
     if let left, !status.paused {
       status.runEtaSeconds = left
       let elapsed = forecast.elapsed(at: date)
@@ -220,37 +194,36 @@ package actor ClusterLoop: WorkerHost {
   /// Commits the state changes, then performs the remaining effects in order.
   private func perform(_ effects: [Effect]) throws {
     var effects = effects
-    try recording {
-      repeat {
-        try commit(effects)
-        effects = try effects.flatMap { try act(on: $0) }
-      } while !effects.isEmpty
-    }
+    repeat {
+      try commit(effects)
+      effects = try effects.flatMap { try act(on: $0) }
+    } while !effects.isEmpty
     if mustStartAgain { try startAgain() }
   }
 
   private func commit(_ effects: [Effect]) throws {
     let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
-    guard !changes.isEmpty || recorder.isFull else { return }
-    for case .phase(let phase) in changes {
+    guard !changes.isEmpty else { return }
+    for case .phase(let phase, _) in changes {
       forecast.begin(phase, at: Date().timeIntervalSince1970)
     }
-    try recorder.commit(changes, history: effects.compactMap(\.history), to: store)
+    try store.commit(changes, history: effects.compactMap(\.history))
     for change in changes { log.trace("durable: \(change.words)") }
     if changes.contains(where: \.makesStatesOld) { removeOldCheckpoints() }
-    if let input = machine.input { tensorBoard.append(changes, input: input) }
+    tensorBoard.append(changes)
   }
 
-  /// Resumes from the store's state, as after a restart. Workers keep their current work.
+  /// Resumes from the store's state, as after a restart, and makes the recipe run from the top.
+  /// Workers keep their current work.
   private func startAgain() throws {
     mustStartAgain = false
-    guard let restore, let input = machine.input else { return }
-    try storeFingerprint()
-    (machine, recorder) = try restore()
-    (start, noted) = (.now, nil)
-    try store.setFact(Fact.judgeCheck(iteration: machine.phase.numbers.iteration), "")
+    guard let restore else { return }
+    machine = try restore()
+    start = .now
+    noted = nil
+    inbox = RecipeInbox(interruption: ResultsRetracted())
+    inboxChanged.raise()
     if try store.fact(Fact.paused) == "true" { try handle(.command(.pause)) }
-    try handle(.prepared(input, pool: []))
   }
 
   /// Uses a separate queue, because deleting files of several gigabytes takes a while.
@@ -267,8 +240,7 @@ package actor ClusterLoop: WorkerHost {
   /// Waits until no more files are being removed, so that the store can be closed.
   func finishSweeping() { sweeper.sync {} }
 
-  /// Performs one effect. Look-ups in the store are answered at once, and the effects of their
-  /// results are returned.
+  /// Performs one effect, and returns the effects of its answer.
   private func act(on effect: Effect) throws -> [Effect] {
     switch effect {
     case .persist: break
@@ -297,29 +269,64 @@ package actor ClusterLoop: WorkerHost {
         try store.commit([], history: [event])
       } else if case .quarantined = note {
         let phase = machine.phase.name
-        let event = HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)
+        let event = HistoryEvent(kind: HistoryEvent.quarantine, subject: phase, words: words)
         try store.commit([], history: [event])
       }
-    case .request(.lookUp(let queries)):
+    case .request(let request): return try perform(request)
+    }
+    return []
+  }
+
+  /// Returns the effects of the request's answer, if it has one.
+  private func perform(_ request: Request) throws -> [Effect] {
+    switch request {
+    case .lookUp(let queries):
       let known = try store.ledger.results(for: queries.map(\.address))
       let found = queries.compactMap { query in
         known[query.address].map { KnownResult(job: query.job, result: $0) }
       }
       return decide(.lookedUp(asked: queries.map(\.job), found: found))
-    case .request(.recall(let report, let worker)):
-      guard let accepted = try store.acceptedResult(of: report.job) else { break }
+    case .recall(let report, let worker):
+      guard let accepted = try store.acceptedResult(of: report.job) else { return [] }
       return decide(.recalled(report, from: worker, accepted))
-    case .request(.startAgain): mustStartAgain = true
-    case .request(let request): requests.yield(request)
+    case .writeManifest(let training, let step, let shards):
+      return decide(.manifestWritten(training, try writeManifest(training, step: step, shards)))
+    case .startAgain: mustStartAgain = true
+    case .deliver(let jobs): inbox.jobs += jobs
+    case .deliverStudent(let export): inbox.student = export
+    case .fail(let failure): inbox.interruption = failure
     }
+    inboxChanged.raise()
     return []
+  }
+
+  /// Stores the manifest of a checkpoint whose shards are stored.
+  private func writeManifest(_ training: TrainingID, step: Int, _ shards: [SavedShard]) throws
+    -> TrainingCheckpoint
+  {
+    guard let plan = try store.trainings().first(where: { $0.plan.training == training })?.plan
+    else { preconditionFailure("\(training) was planned before it was begun") }
+    let manifest = CheckpointManifest(plan, step: step, shards)
+    log.info("\(training): checkpoint after step \(step)")
+    return TrainingCheckpoint(step: step, state: try store.blobs.put(manifest.bytes))
+  }
+
+  package func show(_ message: RecipeMessage) {
+    switch message {
+    case .notice(let text):
+      log.notice("\(text)")
+      tell(text)
+    case .warning(let text): warn(text)
+    case .metric(let tag, let value, let iteration):
+      tensorBoard.append(tag, value, after: iteration)
+    }
   }
 
   /// By default, `comd run` shows a person what is at `notice` or above.
   private func level(of note: Note) -> Logger.Level {
     if note.isWarning { return .warning }
     return switch note {
-    case .validated, .judgeChecked: .notice
+    case .validated: .notice
     case .left(let worker, let why) where why != .goodbye && inProcess[worker] == nil: .notice
     default: .info
     }

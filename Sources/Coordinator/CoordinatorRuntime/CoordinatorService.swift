@@ -1,12 +1,12 @@
-import BlobStore
-public import CoordinatorCore
-import Domain
-public import Executors
+import ComdBlobStore
+public import ComdCoordinatorCore
+import ComdDomain
+public import ComdExecutors
 import Foundation
 package import Logging
-package import Settings
-import Store
-import Transport
+package import ComdSettings
+package import ComdStore
+import ComdTransport
 
 /// How a coordinator ended without an error.
 public enum RunEnd: Hashable, Sendable {
@@ -16,33 +16,55 @@ public enum RunEnd: Hashable, Sendable {
   case stopped
 }
 
+/// What a coordinator executes: a recipe, with the files that it reads and writes. The coordinator
+/// does not know which recipe that is.
+package protocol RunProgram: Sendable {
+  /// Runs the recipe from the top, enters `RunPhase.finished`, and writes the run's files. It is
+  /// called again after `ResultsRetracted`.
+  ///
+  /// - Parameter endpoints: those that serve some of the run's models; nil in tests without any.
+  func run(in context: RunContext, endpoints: ModelServices?) async throws
+
+  /// Updates `report.json`, if the run has one.
+  func writeReport() throws
+}
+
+/// A run's folder, as a coordinator has opened it for its program.
+package struct OpenedRun: Sendable {
+  package let store: RunStore
+  package let fileDigests: FileDigestCache
+  package let progress = PreparationProgress()
+
+  /// The caller closes `store`.
+  package init(folder: String) throws {
+    store = try RunStore(folder: folder)
+    fileDigests = FileDigestCache(path: RunFolder(path: folder).fileDigests, blobs: store.blobs)
+  }
+}
+
 /// A coordinator process, which starts a new run or resumes an existing one.
 public struct CoordinatorService: Sendable {
-  private let settings: ClusterSettings
-  private let io: any RecipeIO
-  /// The text of `cluster.yaml`, whose digest is in the report.
-  private let configText: String
+  private let settings: RunSettings
+  private let makeProgram: @Sendable (OpenedRun) throws -> any RunProgram
   private let folder: RunFolder
   /// The folder written by `KeyRing.make`.
   private let keysFolder: String
-  /// The folder of another run, whose results are reused for identical requests.
-  private let resultsFrom: String?
   /// Whether a port that is in use is replaced by a free one, instead of being an error.
   private let allowsOtherPorts: Bool
   private let log: Logger
   /// Where large files are linked for workers on this machine, which then need no copy.
   package var sharedFolder: String?
 
+  /// - Parameter makeProgram: called before any port is opened. It throws if the run in the folder
+  ///   was started with other inputs.
   package init(
-    settings: ClusterSettings, io: any RecipeIO, configText: String, runFolder: String,
-    keysFolder: String, resultsFrom: String? = nil, allowsOtherPorts: Bool = false, log: Logger
+    settings: RunSettings, runFolder: String, keysFolder: String, allowsOtherPorts: Bool = false,
+    log: Logger, makeProgram: @escaping @Sendable (OpenedRun) throws -> any RunProgram
   ) {
     self.settings = settings
-    self.io = io
-    self.configText = configText
+    self.makeProgram = makeProgram
     folder = RunFolder(path: runFolder)
     self.keysFolder = keysFolder
-    self.resultsFrom = resultsFrom
     self.allowsOtherPorts = allowsOtherPorts
     self.log = log
   }
@@ -59,11 +81,10 @@ public struct CoordinatorService: Sendable {
     onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
     onProgress: @escaping @Sendable (StatusReport) -> Void = { _ in }
   ) async throws -> RunEnd {
-    let store = try RunStore(folder: folder.path)
-    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, io, fileDigests)
-    try store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
-    if let other = resultsFrom { try store.inherit(from: other, io, log) }
+    let opened = try OpenedRun(folder: folder.path)
+    let store = opened.store
+    let fileDigests = opened.fileDigests
+    let program = try makeProgram(opened)
     let keys = try KeyRing(reading: keysFolder)
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
@@ -86,33 +107,17 @@ public struct CoordinatorService: Sendable {
       }
     }
 
-    let runSettings = try store.runSettings(settings)
     if settings.verify > 0, let unverifiable = settings.unverifiable { log.info("\(unverifiable)") }
-    // Store the revoked workers: a replay needs them.
     for worker in keys.revoked.subtracting(try revoked.names()).sorted() { try revoked.add(worker) }
-    let restore = { @Sendable () throws -> (RunMachine, EventRecorder) in
-      let runSettings = try store.runSettings(settings)
-      let revoked = try revoked.names()
-      let restored = try store.restore()
-      guard restored.isPoolWhole else {
-        throw StoreError.corrupt(
-          path: store.folder + "/run.sqlite", reason: "instructions are missing")
-      }
-      let machine = RunMachine(
-        settings: runSettings, restored: restored, revoked: revoked,
-        address: { Digest(of: $0) }, at: .zero)
-      let recorder = try EventRecorder(
-        store: store, settings: runSettings, revoked: revoked,
-        bytesMax: settings.coordinator.journalBytesMax)
-      return (machine, recorder)
+    let restore = { @Sendable () throws -> RunMachine in
+      try RunMachine(
+        settings: store.machineSettings(settings), restored: store.restore(),
+        revoked: revoked.names(), address: { Digest(of: $0) }, at: .zero)
     }
-    let (machine, recorder) = try restore()
     fileDigests.relocate(to: settings.data.images)
-    let (requests, inbox) = AsyncStream<Request>.makeStream()
-    let progress = PreparationProgress()
     let loop = ClusterLoop(
-      machine: machine, store: store, control: control, requests: inbox, recorder: recorder,
-      progress: progress, log: log, restore: restore, nameFiles: { fileDigests.withNames($0) })
+      machine: try restore(), store: store, control: control, progress: opened.progress, log: log,
+      restore: restore, nameFiles: { fileDigests.withNames($0) })
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
       uploads: store.uploads, uploadBytesMax: { store.uploadBytesMax },
@@ -129,10 +134,6 @@ public struct CoordinatorService: Sendable {
     let services = try ModelServices(settings, budget: budget, log: log) {
       try fileDigests.content(of: $0)
     }
-    let background = BackgroundTasks(
-      preparation: try Preparation(
-        settings, io: io, store: store, fileDigests: fileDigests, progress: progress,
-        log: log), services: services, loop: loop)
 
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [
@@ -140,7 +141,7 @@ public struct CoordinatorService: Sendable {
       { await watch(loop, onProgress) },
       {
         while true {
-          try await Task.sleep(for: runSettings.timing.tickEvery)
+          try await Task.sleep(for: settings.timing.tickEvery)
           try await loop.tick()
         }
       },
@@ -149,7 +150,7 @@ public struct CoordinatorService: Sendable {
       tasks.append {
         try await EndpointWorker(
           service, image: services.image, loop: loop,
-          heartbeatEvery: runSettings.timing.heartbeatEvery, log: log
+          heartbeatEvery: settings.timing.heartbeatEvery, log: log
         ).run()
       }
     }
@@ -163,7 +164,10 @@ public struct CoordinatorService: Sendable {
               return nil
             }
           }
-          group.addTask { try await background.run(requests) }
+          group.addTask {
+            try await loop.run { try await program.run(in: $0, endpoints: services) }
+            return .finished(report: folder.report)
+          }
           group.addTask {
             await stop.wait()
             try Task.checkCancellation()
@@ -186,15 +190,15 @@ public struct CoordinatorService: Sendable {
     await bulk.close()
     if case .success(.finished) = result {
       store.uploads.removeAll()
-      try await background.writeLastReport()
+      // Workers may have joined or left while the run was ending.
+      try program.writeReport()
     } else if case .success(.stopped) = result {
       // Resuming does not need the report, so a full disk is not fatal.
-      do { try await background.writeLastReport() } catch {
+      do { try program.writeReport() } catch {
         log.warning("failed to update report.json: \(error)")
       }
     }
     await loop.finishSweeping()
-    await loop.finishRecording()
     store.close()
     return try result.get()
   }
@@ -258,8 +262,8 @@ func local(_ endpoint: String) -> String {
 }
 
 extension RunStore {
-  func runSettings(_ settings: ClusterSettings) throws -> RunSettings {
-    var run = try RunSettings(settings, kernelSet: kernelSet())
+  func machineSettings(_ settings: RunSettings) throws -> MachineSettings {
+    var run = MachineSettings(settings, kernelSet: try kernelSet())
     if settings.verify > 0 {
       run.verification = Verification(share: settings.verify, seed: try verificationSeed())
     }
@@ -276,49 +280,26 @@ extension RunStore {
   }
 
   /// The limit on a worker's uploads that are not yet referenced: 16 times the student's size. A
-  /// full training state is 8 times the size of a bf16 student, an export twice. 0 until the
-  /// student is known, when no worker has anything to upload.
+  /// full training state is 8 times the size of a bf16 student, an export twice. 0 until a
+  /// training run is planned, when no worker has anything to upload.
   var uploadBytesMax: Int64 {
-    guard let digest = (try? fact(Fact.model("student")))?.flatMap({ Digest(hex: $0) }),
+    guard let digest = try? studentInTraining(),
       let manifest = try? ModelManifest(parsing: blobs.read(digest))
     else { return 0 }
     return 16 * manifest.totalBytes
   }
 }
 
-/// Names of the facts in a run's store.
+/// Names of the coordinator's facts in a run's store.
 package enum Fact {
-  /// The digest of each setting and input file that the run was started with.
-  static let pinned = "pinned"
-  /// Digest of the blob with the `RequestPlan`.
-  static let requestPlan = "request_plan"
-  /// The questions in use from an evaluation set, by its title.
-  static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
-  /// Digest of the blob with the validation set.
-  static let validation = "validation"
-  /// Digest of the blob with the digests of the images for new instructions.
-  static let freshImages = "fresh_images"
-  /// Digest of the blob with further images for encoder distillation.
-  package static let unansweredImages = "unanswered_images"
-  /// The digest of the model in this role.
-  static func model(_ role: String) -> String { "model_\(role)" }
-  static func classifier(iteration: Int) -> String { "classifier_\(iteration)" }
-  static let chatTemplate = "chat_template"
-  /// Why journal recording ended early.
-  static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.
   static let paused = "paused"
-  static let config = "config_sha256"
   static let verificationSeed = "verification_seed"
-  /// The report's counts of the instructions that the teacher generated.
-  package static let firstInstructions = "first_instructions"
-  /// Number of pretraining samples.
-  static let pairs = "pretraining_pairs"
-  /// Number of truncated teacher answers in the student's training data.
-  static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
-  /// Digest of the blob with the instruction file's short answers.
-  static let knownAnswers = "known_answers"
-  static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }
-  /// Set once the weights of the model with this manifest digest have been checked.
-  static func checkedModel(_ digest: Digest) -> String { "checked_\(digest.hex)" }
+}
+
+/// Why the workers cannot continue a run, or predictions.
+package struct Aborted: Error, CustomStringConvertible {
+  package var description: String
+
+  package init(description: String) { self.description = description }
 }

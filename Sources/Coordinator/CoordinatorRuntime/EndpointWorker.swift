@@ -1,10 +1,10 @@
-import CoordinatorCore
-import Domain
-import Endpoints
-import Executors
+import ComdCoordinatorCore
+import ComdDomain
+import ComdEndpoints
+import ComdExecutors
 import Logging
-import Store
-import Transport
+import ComdStore
+import ComdTransport
 
 /// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint. Runs in the
 /// coordinator's process, so that no worker needs the API key.
@@ -34,8 +34,11 @@ actor EndpointWorker {
     loop: ClusterLoop, heartbeatEvery: Duration, log: Logger
   ) {
     id = WorkerID(name: service.role.rawValue, incarnation: .random(in: 1...UInt64.max))
-    (self.service, self.image) = (service, image)
-    (self.loop, self.heartbeatEvery, self.log) = (loop, heartbeatEvery, log)
+    self.service = service
+    self.image = image
+    self.loop = loop
+    self.heartbeatEvery = heartbeatEvery
+    self.log = log
   }
 
   /// Works until the run is over or the task is cancelled.

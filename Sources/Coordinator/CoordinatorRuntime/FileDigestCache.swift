@@ -1,10 +1,10 @@
-package import Datasets
-package import Domain
-import Executors
-import Formats
+package import ComdDatasets
+package import ComdDomain
+import ComdExecutors
+import ComdFormats
 import Foundation
-import BlobStore
-import Locks
+import ComdBlobStore
+import ComdLocks
 
 /// The user's models and images, which are served as blobs without being copied.
 ///
@@ -46,7 +46,7 @@ package final class FileDigestCache: Sendable {
   private let blobs: BlobFolder
   private let state: Mutex<State>
   /// Whether the saved inventory was complete, so that all previously hashed files can be served.
-  let isWhole: Bool
+  package let isWhole: Bool
 
   /// - Parameter blobs: stores images that are embedded in their records.
   init(path: String, blobs: BlobFolder) {
@@ -67,7 +67,7 @@ package final class FileDigestCache: Sendable {
   private static func end(_ count: Int) -> String { "end\t\(count)\n" }
 
   /// The digest of a file, from the cache if the file is unchanged. Follows symbolic links.
-  func digest(
+  package func digest(
     ofFile file: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
   ) throws -> Digest {
     let status = try FileStatus(file)
@@ -126,9 +126,8 @@ package final class FileDigestCache: Sendable {
     do throws(FormatError) {
       // Scaled decoding reads the whole file, too.
       let image = try Image.decode(bytes, name: name, downTo: 1).fullSize
-      let (short, long) = (
-        min(image.width, image.height), max(image.width, image.height)
-      )
+      let short = min(image.width, image.height)
+      let long = max(image.width, image.height)
       entry.image =
         long > Self.aspectMax * short
         ? .unreadable(
@@ -172,7 +171,7 @@ package final class FileDigestCache: Sendable {
   }
 
   /// Path and size of a blob that is a user's file; nil if the file has been changed or removed.
-  func file(of digest: Digest) -> (path: String, size: Int64)? {
+  package func file(of digest: Digest) -> (path: String, size: Int64)? {
     let known = state.withLock { state in
       state.lost[digest].map { .now < $0 } == true
         ? nil
@@ -186,10 +185,10 @@ package final class FileDigestCache: Sendable {
   }
 
   /// The path from which this content was read, even if the file has since changed.
-  func path(of digest: Digest) -> String? { state.withLock { $0.paths[digest] } }
+  package func path(of digest: Digest) -> String? { state.withLock { $0.paths[digest] } }
 
   /// Replaces digests in the text with file paths. Workers identify files only by digest.
-  func withNames(_ text: String) -> String {
+  package func withNames(_ text: String) -> String {
     let digests = text.matches(of: /\b[0-9a-f]{12}\b/).compactMap { match in
       UInt64(match.output, radix: 16).map { (match.range, $0) }
     }
@@ -207,7 +206,9 @@ package final class FileDigestCache: Sendable {
   }
 
   /// Whether workers can still fetch this content.
-  func isAvailable(_ digest: Digest) -> Bool { file(of: digest) != nil || blobs.has(digest) }
+  package func isAvailable(_ digest: Digest) -> Bool {
+    file(of: digest) != nil || blobs.has(digest)
+  }
 
   /// The content of a user's file, or of a blob that the run has stored.
   ///
@@ -219,10 +220,10 @@ package final class FileDigestCache: Sendable {
   }
 
   /// The number of cached digests.
-  var count: Int { state.withLock { $0.byPath.count } }
+  package var count: Int { state.withLock { $0.byPath.count } }
 
   /// The longer edge of every image, in pixels.
-  var imageEdges: [Int] {
+  package var imageEdges: [Int] {
     state.withLock {
       $0.byPath.values.compactMap { entry in
         if case .size(let width, let height) = entry.image { max(width, height) } else { nil }
@@ -263,7 +264,7 @@ package final class FileDigestCache: Sendable {
 
   /// Files that have been changed or removed since they were read. Ignores unreadable images, which
   /// are never used, and moved files that have been read at their new path.
-  func changedFiles() -> [String] {
+  package func changedFiles() -> [String] {
     let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
     return entries.filter { file, entry in
       if case .unreadable = entry.image { return false }
@@ -279,12 +280,13 @@ package final class FileDigestCache: Sendable {
   func forget(_ file: String) {
     state.withLock { state in
       guard let digest = state.byPath.removeValue(forKey: FileName(file))?.digest else { return }
-      (state.paths[digest], state.lost[digest]) = (nil, nil)
+      state.paths[digest] = nil
+      state.lost[digest] = nil
     }
   }
 
   /// Forgets the files that have been changed or removed, before a run depends on them.
-  func forgetChangedFiles() {
+  package func forgetChangedFiles() {
     let changed = changedFiles()
     state.withLock { state in
       for file in changed { state.byPath[FileName(file)] = nil }

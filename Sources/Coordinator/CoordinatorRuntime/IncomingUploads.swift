@@ -1,7 +1,7 @@
-import Domain
-import BlobStore
-import WireFormat
-import Transport
+import ComdDomain
+import ComdBlobStore
+import ComdWireFormat
+import ComdTransport
 
 /// Fetches the blobs that workers offer, over their own connections.
 ///

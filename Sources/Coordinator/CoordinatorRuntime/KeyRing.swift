@@ -1,6 +1,6 @@
 import Foundation
-import BlobStore
-package import Transport
+import ComdBlobStore
+package import ComdTransport
 
 /// Why the cluster's keys could not be read or created.
 public struct KeyRingError: Error, CustomStringConvertible {
@@ -83,7 +83,8 @@ extension KeyRing {
       let pair: StoredPair = try Self.read(Self.coordinatorPath(folder))
       let keys = try CurveKeyPair(publicKey: pair.publicKey, secretKey: pair.secretKey)
       let files = FileManager.default
-      let (allowed, revoked) = (Self.allowedPath(folder), Self.revokedPath(folder))
+      let allowed = Self.allowedPath(folder)
+      let revoked = Self.revokedPath(folder)
       self.init(
         folder: folder, keys: keys,
         allowed: files.fileExists(atPath: allowed) ? try Self.read(allowed) : [:],
@@ -144,7 +145,10 @@ extension KeyRing {
   private struct StoredPair: Codable {
     var publicKey: String
     var secretKey: String
-    init(_ keys: CurveKeyPair) { (publicKey, secretKey) = (keys.publicKey, keys.secretKey) }
+    init(_ keys: CurveKeyPair) {
+      publicKey = keys.publicKey
+      secretKey = keys.secretKey
+    }
   }
 
   private static func write(_ value: some Encodable, to path: String) throws {

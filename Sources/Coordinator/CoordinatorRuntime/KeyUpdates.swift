@@ -1,7 +1,7 @@
-import CoordinatorCore
+import ComdCoordinatorCore
 import Foundation
 import Logging
-import Transport
+import ComdTransport
 
 /// What the workers of a cluster are connected to: a run, or predictions.
 protocol WorkerHost: Actor {

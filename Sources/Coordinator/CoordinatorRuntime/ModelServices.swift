@@ -1,13 +1,13 @@
-public import Domain
-import Endpoints
-import BlobStore
-import Formats
-import Logging
-public import Settings
-import Store
+public import ComdDomain
+import ComdEndpoints
+import ComdBlobStore
+import ComdFormats
+package import Logging
+public import ComdSettings
+import ComdStore
 
 /// The OpenAI-compatible endpoints that serve some of a run's models.
-struct ModelServices: Sendable {
+package struct ModelServices: Sendable {
   struct Service: Sendable {
     /// The model's first role, which also names its worker.
     var role: ModelRole
@@ -28,7 +28,7 @@ struct ModelServices: Sendable {
 
   /// - Throws: `PreparationError` if an API key cannot be read.
   init(
-    _ settings: ClusterSettings, budget: Budget, log: Logger,
+    _ settings: RunSettings, budget: Budget, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     self.image = image
@@ -51,11 +51,11 @@ struct ModelServices: Sendable {
     }
   }
 
-  /// Probes each endpoint with a one-token request, before the run incurs other costs.
+  /// Checks each endpoint with a one-token request, before the run incurs other costs.
   ///
   /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does
   ///   not report the usage that `budget` needs. An unresponsive one may still be starting.
-  func check(_ settings: ClusterSettings, _ log: Logger) async throws {
+  package func check(_ settings: RunSettings, _ log: Logger) async throws {
     for service in services {
       let name = "the \(service.role.rawValue)'s endpoint"
       switch try await firstReply(of: service, log) {
@@ -76,7 +76,7 @@ struct ModelServices: Sendable {
   /// Sends each endpoint one of the run's images: servers are often started without a vision tower.
   ///
   /// - Throws: `PreparationError` if an endpoint accepts only text.
-  func check(showing digest: Digest) async throws {
+  package func check(showing digest: Digest) async throws {
     let image = InputImage(name: digest.hex, digest: digest) { try self.image(digest) }
     for service in services {
       func failure() async throws -> String? {

@@ -1,12 +1,12 @@
-import BlobStore
-import CoordinatorCore
-package import Domain
-import Executors
+import ComdBlobStore
+import ComdCoordinatorCore
+package import ComdDomain
+import ComdExecutors
 import Foundation
 package import Logging
-package import Settings
-import Store
-import Transport
+package import ComdSettings
+import ComdStore
+import ComdTransport
 
 /// A coordinator that has its workers answer any number of requests to one model.
 ///
@@ -60,7 +60,8 @@ package actor PredictionCluster: Backend, WorkerHost {
     modelFiles: [String], at addresses: CoordinatorSettings, keysFolder: String, folder: String,
     log: Logger
   ) throws {
-    let (store, folder) = (try RunStore(folder: folder), RunFolder(path: folder))
+    let store = try RunStore(folder: folder)
+    let folder = RunFolder(path: folder)
     let files = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     self.model = try store.blobs.put(files.manifest(of: modelFiles, in: folder).canonicalBytes)
     let ring = try KeyRing(reading: keysFolder)
@@ -70,8 +71,13 @@ package actor PredictionCluster: Backend, WorkerHost {
     let control = try MessageServer(endpoint: addresses.control.zeroMQ, security: security)
     let bulk = try MessageServer(endpoint: addresses.bulk.zeroMQ, security: security, limits: .bulk)
     log.notice("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
-    (self.store, self.files, self.ring, self.allowList) = (store, files, ring, allowList)
-    (self.control, self.bulk, self.log) = (control, bulk, log)
+    self.store = store
+    self.files = files
+    self.ring = ring
+    self.allowList = allowList
+    self.control = control
+    self.bulk = bulk
+    self.log = log
     connections = WorkerConnections(control, log: log)
   }
 

@@ -1,6 +1,6 @@
-package import Store
-package import Datasets
-package import Domain
+package import ComdStore
+package import ComdDatasets
+package import ComdDomain
 
 /// Why a run, or one of its phases, cannot begin.
 package enum PreparationError: Error, CustomStringConvertible {

@@ -1,16 +1,18 @@
-import CoordinatorCore
-import Locks
+package import ComdCoordinatorCore
+import ComdLocks
 
 /// The current step, updated by the reading code and shown by `comd status` and the progress line.
 package final class PreparationProgress: Sendable {
   private let state = Mutex<(step: PreparationStep, begun: ContinuousClock.Instant)?>(nil)
+
+  package init() {}
 
   package func begin(_ what: String, unit: String, total: Int? = nil) {
     let step = PreparationStep(what: what, unit: unit, total: total)
     state.withLock { $0 = (step, .now) }
   }
 
-  func update(_ done: Int, of total: Int? = nil) {
+  package func update(_ done: Int, of total: Int? = nil) {
     state.withLock { state in
       guard var changed = state else { return }
       changed.step.done = max(done, changed.step.done)
@@ -24,7 +26,7 @@ package final class PreparationProgress: Sendable {
 
   package func end() { state.withLock { $0 = nil } }
 
-  var current: PreparationStep? {
+  package var current: PreparationStep? {
     state.withLock { state in
       guard var state else { return nil }
       state.step.seconds = (ContinuousClock.now - state.begun) / .seconds(1)

@@ -1,4 +1,4 @@
-import Store
+import ComdStore
 
 /// The workers whose keys were revoked, kept in the run's store to survive a restart.
 struct RevokedWorkers: Sendable {

@@ -1,7 +1,7 @@
-public import Domain
-package import Formats
-public import Store
-import Locks
+public import ComdDomain
+package import ComdFormats
+public import ComdStore
+import ComdLocks
 
 /// Reads a run's instructions, images, answers and scores for display. Works while the coordinator
 /// is running.

@@ -2,22 +2,22 @@ package import Foundation
 
 /// The paths in a run's folder; docs/data.md explains them to users.
 package struct RunFolder: Sendable {
-  let path: String
+  package let path: String
 
   package init(path: String) { self.path = path }
 
   package var report: String { path + "/report.json" }
   package var manifest: String { path + "/manifest.json" }
-  var fileDigests: String { path + "/inventory.tsv" }
-  var chunks: String { path + "/pieces" }
+  package var fileDigests: String { path + "/inventory.tsv" }
+  package var chunks: String { path + "/pieces" }
   /// Lists of skipped records, one file for each phase.
-  var skipped: String { path + "/skipped" }
-  func skipped(_ phase: String) -> String { skipped + "/\(phase).json" }
+  package var skipped: String { path + "/skipped" }
+  package func skipped(_ phase: String) -> String { skipped + "/\(phase).json" }
   /// The running coordinator's process and endpoint, for `comd status` and similar commands.
   var presence: String { path + "/coordinator.json" }
   var tensorBoard: String { path + "/tensorboard" }
-  var student: String { path + "/student" }
-  func student(iteration: Int) -> String { path + "/students/\(iteration)" }
+  package var student: String { path + "/student" }
+  package func student(iteration: Int) -> String { path + "/students/\(iteration)" }
 }
 
 /// The content of `coordinator.json`, which exists while a coordinator is running, and after it has
@@ -39,7 +39,10 @@ extension JSONDecoder {
 
 extension JSONEncoder {
   /// Replaces the file atomically.
-  func write(_ value: some Encodable, toFile path: String) throws {
+  package func write(_ value: some Encodable, toFile path: String) throws {
     try encode(value).write(to: URL(filePath: path), options: .atomic)
   }
 }
+
+/// The name of a file without its folder.
+package func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }

@@ -1,11 +1,10 @@
-import CoordinatorCore
-import Distillation
-import Domain
-import Executors
+import ComdCoordinatorCore
+import ComdDomain
+import ComdExecutors
 import Foundation
 import Logging
-import Store
-import WireFormat
+import ComdStore
+import ComdWireFormat
 
 /// Appends committed training steps and evaluation scores to a TensorBoard event file.
 ///
@@ -20,40 +19,48 @@ struct TensorBoardLog {
   private var offsets: [Int: Int] = [:]
   private var plan: TrainingPlan?
 
-  init(store: RunStore, log: Logger) { (self.store, self.log) = (store, log) }
+  init(store: RunStore, log: Logger) {
+    self.store = store
+    self.log = log
+  }
 
-  /// Logs the changes that the store has just committed. A failure ends this log, not the run.
-  mutating func append(_ changes: [Change], input: RunInput) {
+  /// Logs the training steps among the changes that the store has just committed.
+  mutating func append(_ changes: [Change]) {
+    unlessFailed { log in
+      for change in changes { try log.write(change) }
+    }
+  }
+
+  /// Logs a value at the last step of an iteration's training run.
+  mutating func append(_ tag: String, _ value: Double, after iteration: Int) {
+    unlessFailed { log in
+      let step = try log.steps(before: iteration + 1)
+      try log.write([(tag, value)], step: step)
+    }
+  }
+
+  /// A failure ends this log, not the run.
+  private mutating func unlessFailed(_ write: (inout TensorBoardLog) throws -> Void) {
     if hasFailed { return }
-    do { try write(changes, input: input) } catch {
+    do { try write(&self) } catch {
       hasFailed = true
       log.warning("the TensorBoard log ends here, the run continues: \(error)")
     }
   }
 
-  private mutating func write(_ changes: [Change], input: RunInput) throws {
-    for change in changes {
-      if case .trainingPlanned = change { plan = nil }
-      if case .stepCommitted(let training, let step, let totals) = change {
-        if plan?.training != training {
-          plan = try store.trainings().map(\.plan).first { $0.training == training }
-        }
-        let group = training.iteration == 0 ? "pretrain" : "train"
-        let norm = totals.sumOfSquares.squareRoot() / Double(max(1, totals.tokens))
-        try write(
-          plan?.isValidation(step: step) == true
-            ? [("eval/loss", totals.loss)]
-            : [("\(group)/loss", totals.loss), ("\(group)/grad_norm", norm)],
-          step: steps(before: training.iteration) + step + 1)
-      } else if case .evaluated(let score) = change, score.items > 0 {
-        let isAgreement = score.set == input.validation
-        if isAgreement, score.subject != EvaluationSubject.student.rawValue { continue }
-        let metric = isAgreement ? "agreement" : input.evaluationSets[score.set].name
-        try write(
-          [("eval/\(metric)/\(score.subject)", Double(score.correct) / Double(score.items))],
-          step: steps(before: score.iteration + 1))
-      }
+  private mutating func write(_ change: Change) throws {
+    if case .trainingPlanned = change { plan = nil }
+    guard case .stepCommitted(let training, let step, let totals) = change else { return }
+    if plan?.training != training {
+      plan = try store.trainings().map(\.plan).first { $0.training == training }
     }
+    let group = training == .pretraining ? "pretrain" : "train"
+    let norm = totals.sumOfSquares.squareRoot() / Double(max(1, totals.tokens))
+    let scalars =
+      plan?.isValidation(step: step) == true
+      ? [("eval/loss", totals.loss)]
+      : [("\(group)/loss", totals.loss), ("\(group)/grad_norm", norm)]
+    try write(scalars, step: steps(before: training.iteration) + step + 1)
   }
 
   private mutating func steps(before iteration: Int) throws -> Int {

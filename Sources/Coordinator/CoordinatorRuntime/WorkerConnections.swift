@@ -1,8 +1,8 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 import Logging
-import Transport
-import WireFormat
+import ComdTransport
+import ComdWireFormat
 
 /// Which worker is on which connection of the control socket. Decodes and checks their messages.
 struct WorkerConnections {
@@ -29,7 +29,8 @@ struct WorkerConnections {
     [String: (worker: WorkerID, address: String, at: ContinuousClock.Instant)] = [:]
 
   init(_ control: MessageServer, silenceAtWork: Duration? = nil, log: Logger) {
-    (self.control, self.log) = (control, log)
+    self.control = control
+    self.log = log
     self.silenceAtWork = silenceAtWork ?? .milliseconds(1500)
   }
 
@@ -43,7 +44,8 @@ struct WorkerConnections {
   }
 
   private mutating func receive(_ incoming: Incoming) -> Received? {
-    let (name, now) = (incoming.peer, ContinuousClock.now)
+    let name = incoming.peer
+    let now = ContinuousClock.now
     var message: WorkerMessage
     do {
       guard incoming.frames.count == 1 else {

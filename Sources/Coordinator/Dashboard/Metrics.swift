@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 
 /// The status in Prometheus's text format; `Examples/monitoring/metrics.txt` is an example.
 ///
@@ -57,9 +57,6 @@ private struct MetricsText {
     add(
       "current_failures", .gauge, "Ongoing failures, as listed by comd status.",
       Double(status.troubles?.count ?? 0))
-    add(
-      "journal_ended", .gauge, "1 if the run no longer records its events.",
-      status.journalEnd == nil ? 0 : 1)
     add(
       "instructions", .gauge, "Instructions in the pools.",
       [

@@ -1,4 +1,4 @@
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
 
 /// The key that authorizes dashboard commands, and the dashboard's URL. Both are stored in a file
@@ -30,7 +30,10 @@ public struct OperatorKey: Codable, Sendable {
     } else {
       key = (0..<8).map { _ in String(format: "%08x", UInt32.random(in: 0...UInt32.max)) }.joined()
     }
-    if let process, kill(process, 0) != 0 { (self.process, address) = (nil, nil) }
+    if let process, kill(process, 0) != 0 {
+      self.process = nil
+      address = nil
+    }
   }
 
   /// Records that this process serves the dashboard at `url`.
@@ -49,7 +52,8 @@ public struct OperatorKey: Codable, Sendable {
 
   /// Whether an `Authorization` header has this key. Compares in constant time.
   func admits(_ authorization: String?) -> Bool {
-    let (wanted, given) = (Array("Bearer \(key)".utf8), Array((authorization ?? "").utf8))
+    let wanted = Array("Bearer \(key)".utf8)
+    let given = Array((authorization ?? "").utf8)
     guard wanted.count == given.count else { return false }
     return zip(wanted, given).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
   }

@@ -1,4 +1,4 @@
-import CPages
+import CComdPages
 import Foundation
 
 /// The dashboard's static files, by name.

@@ -1,7 +1,7 @@
-import Domain
-import Store
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdDomain
+import ComdStore
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 import Foundation
 
 /// The dashboard's data source and command handler.
@@ -57,12 +57,15 @@ extension StatusReport {
     servers = report.tokens
     for place in servers?.indices ?? 0..<0 { servers?[place].model = nil }
     if let ended = report.jobs {
-      (jobs.done, jobs.quarantined) = (ended.accepted, ended.quarantined)
+      jobs.done = ended.accepted
+      jobs.quarantined = ended.quarantined
       jobs.reassigned = ended.reassigned
     }
     guard let last = report.iterations.last else { return }
     iterations = last.index
-    (tuningPool, cachePool) = (last.pools?.tuning ?? 0, last.pools?.cache ?? 0)
-    (judged, difficult) = (last.assessment?.judged ?? 0, last.assessment?.difficult ?? 0)
+    tuningPool = last.pools?.tuning ?? 0
+    cachePool = last.pools?.cache ?? 0
+    judged = last.assessment?.judged ?? 0
+    difficult = last.assessment?.difficult ?? 0
   }
 }

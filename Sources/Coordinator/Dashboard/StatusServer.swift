@@ -1,10 +1,10 @@
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 public import Foundation
-import HTTP
-public import Settings
-import Store
-import Locks
+import ComdHTTP
+public import ComdSettings
+import ComdStore
+import ComdLocks
 
 /// Serves a run's dashboard, its JSON API, `/metrics` for Prometheus, and `/healthz`.
 /// docs/dashboard.md lists all routes.
@@ -41,7 +41,8 @@ public final class StatusServer: Sendable {
   public init(_ endpoint: Endpoint, runFolder: String, source: RunSource, review: Review? = nil)
     throws
   {
-    (self.source, self.review) = (source, review)
+    self.source = source
+    self.review = review
     self.runFolder = runFolder
     recent = RecentStatus(source)
     examples = RunExamples(runFolder: runFolder)
@@ -80,9 +81,13 @@ public final class StatusServer: Sendable {
   func answer(_ request: HTTPRequest) async -> HTTPResponse {
     let name = String(request.path.dropFirst())
     if request.method == .get {
-      // These reveal nothing about the run.
-      let views = ["", "examples", "workers", "history"]
-      let page = views.contains(name) ? "index.html" : name == "review" ? "review.html" : name
+      // The pages' files reveal nothing about the run.
+      let page =
+        switch name {
+        case "", "examples", "workers", "history": "index.html"
+        case "review": "review.html"
+        default: name
+        }
       if let file = pageFiles[page] { return reply(file, mediaType(of: page)) }
       if name == "healthz" { return await health() }
     }

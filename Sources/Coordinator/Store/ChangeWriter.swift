@@ -1,5 +1,5 @@
-import WireFormat
-import Domain
+import ComdWireFormat
+import ComdDomain
 
 /// Writes changes within one transaction. Writes are idempotent.
 struct ChangeWriter {
@@ -11,11 +11,10 @@ struct ChangeWriter {
 
   mutating func write(_ change: Change) throws {
     switch change {
-    case .phase(let phase):
-      let code = phase.numbers
-      try db.run("INSERT OR REPLACE INTO run VALUES (1, ?, ?)", [code.phase, code.iteration])
-    case .instructionsAdded(let instructions, let iteration):
-      for instruction in instructions { try add(instruction, iteration: iteration) }
+    case .phase(let phase, let firstJob):
+      try db.run(
+        "UPDATE run SET phase = ?, iteration = ?, phase_start = ?",
+        [phase.kind, phase.iteration, firstJob.number])
     case .jobsCreated(let jobs):
       for job in jobs { try create(job) }
     case .leased(let job, let attempt, let worker):
@@ -27,41 +26,33 @@ struct ChangeWriter {
       try keepDuplicate(report, from: worker, equal: equal)
     case .unconfirmed(let report, let worker): try keepUnconfirmed(report, from: worker)
     case .quarantined(let job):
-      try db.run(
-        "UPDATE job_states SET state = 3, holder = NULL WHERE job = ? AND state IN (0, 1)",
-        [job.number])
+      try db.run(JobTransition.quarantine, [job.number])
       try compareUnconfirmed(job, result: nil)
-    case .discarded(let job):
-      try db.run(
-        "UPDATE job_states SET state = 4, holder = NULL WHERE job = ? AND state IN (0, 1)",
-        [job.number])
-    case .assessed(let instruction, let iteration, let assessment):
-      try assess(instruction, iteration, assessment)
-    case .proposed(let source, let iteration, let outcome):
-      try db.run(
-        "INSERT OR REPLACE INTO proposals VALUES (?, ?, ?, ?, ?, ?)",
-        [source.number, iteration] + outcome.columns)
+    case .discarded(let job): try db.run(JobTransition.discardIfUnfinished, [job.number])
+    case .modelWorked(let model):
+      try db.run("INSERT OR IGNORE INTO working_models VALUES (?)", [model])
     case .trainingPlanned(let plan): try keep(plan)
     case .attemptOpened(let training, let attempt):
       try db.run(
-        "UPDATE trainings SET epoch = max(epoch, ?) WHERE iteration = ?",
+        "UPDATE trainings SET attempt = max(attempt, ?) WHERE iteration = ?",
         [attempt, training.iteration])
     case .rolledBack(let training, let attempt, let toBeginning):
       try db.run(
         """
-        UPDATE trainings SET epoch = max(epoch, ?), rollback = max(rollback, ?) WHERE iteration = ?
-        """,
-        [attempt, attempt, training.iteration])
-      if toBeginning { try forgetCheckpoints(of: training) }
+        UPDATE trainings
+        SET attempt = max(attempt, ?2), rollback_attempt = max(rollback_attempt, ?2)
+        WHERE iteration = ?1
+        """, [training.iteration, attempt])
+      if toBeginning { try db.detachCheckpoints(of: training) }
     case .stepCommitted(let training, let step, let totals):
       // SQLite stores NaN as NULL.
       try db.run(
         """
-        INSERT INTO steps (training, step, loss, epoch, tokens, sum_of_squares)
+        INSERT INTO steps (training, step, loss, attempt, tokens, sum_of_squares)
         VALUES (?, ?, ?, ?, ?, ?)
-        ON CONFLICT DO UPDATE SET epoch = excluded.epoch, loss = excluded.loss,
+        ON CONFLICT DO UPDATE SET attempt = excluded.attempt, loss = excluded.loss,
           tokens = excluded.tokens, sum_of_squares = excluded.sum_of_squares, confirmed = 0
-        WHERE excluded.epoch >= epoch
+        WHERE excluded.attempt >= attempt
         """,
         [
           training.iteration, step, totals.loss, totals.attempt, totals.tokens,
@@ -80,11 +71,7 @@ struct ChangeWriter {
       try db.run(
         "INSERT OR IGNORE INTO checkpoints VALUES (?, ?, ?, ?)",
         [training.iteration, checkpoint.step, checkpoint.state, now])
-    case .trainingFinished(let export):
-      try db.run(
-        "UPDATE trainings SET export_model = ?, export_weights = ? WHERE iteration = ?",
-        [export.model, export.weights, export.training.iteration])
-    case .evaluated(let score): try keep(score)
+    case .trainingFinished(let export): try finish(export)
     case .workerJoined(let worker, let kernelSet): try join(worker, kernelSet: kernelSet)
     case .workerLeft(let worker, let reason):
       try db.run(
@@ -94,54 +81,26 @@ struct ChangeWriter {
       try db.run(
         "UPDATE workers SET busy_ms = max(busy_ms, ?) WHERE id = ?",
         [milliseconds, try row(of: worker)])
-    case .distrusted(let worker): try distrust(worker)
+    case .distrusted(let worker): try Retraction(of: worker, in: db).perform()
     }
   }
 
-  /// Detaches a training run's checkpoints by moving them to an unused training number. Their blobs
-  /// are then removed with those of old checkpoints.
-  func forgetCheckpoints(of training: TrainingID) throws {
-    for table in ["checkpoints", "saved_segments"] {
-      try db.run(
-        "UPDATE OR REPLACE \(table) SET training = -1 - training WHERE training = ?",
-        [training.iteration])
-    }
-    try db.run(
-      "UPDATE trainings SET planned_step = NULL, planned_state = NULL WHERE iteration = ?",
-      [training.iteration])
-  }
-
-  private func add(_ instruction: Instruction, iteration: Int) throws {
-    var record: String?
-    var turn: Int?
-    var parent: Int64?
-    var written: Int?
-    switch instruction.lineage {
-    case .imported(let name, let place): (record, turn) = (name, place)
-    case .augmented(let source, let origin): (parent, written) = (source.number, origin)
-    }
-    try db.run(
-      "INSERT OR IGNORE INTO instructions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      [
-        instruction.id.number,
-        instruction.images.isEmpty ? nil : instruction.images.flatMap(\.bytes), instruction.text,
-        instruction.type.name, record, turn, parent, written, iteration,
-      ])
-    guard instruction.explicitMessages != nil || instruction.reference != nil else { return }
-    var messages = ByteWriter()
-    if let explicit = instruction.explicitMessages { messages.messages(explicit) }
-    try db.run(
-      "INSERT OR IGNORE INTO instruction_details VALUES (?, ?, ?)",
-      [instruction.id.number, messages.bytes.isEmpty ? nil : messages.bytes, instruction.reference])
+  /// From now on, a retraction keeps everything that has been stored so far.
+  private func finish(_ export: TrainingExport) throws {
+    let finished = try db.run(
+      """
+      UPDATE trainings SET export_model = ?, export_weights = ?
+      WHERE iteration = ? AND export_model IS NULL
+      """, [export.model, export.weights, export.training.iteration])
+    if finished > 0 { try db.run("UPDATE run SET derived_start = \(nextJob)") }
   }
 
   private func create(_ job: Job) throws {
     let request: SQLValues = [job.address, job.request.canonicalBytes]
     try db.run(
-      "INSERT OR IGNORE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      [job.id.number] + job.purpose.columns + request)
-    try db.run(
-      "INSERT OR IGNORE INTO job_states VALUES (?, 0, 0, NULL, NULL, NULL)", [job.id.number])
+      "INSERT OR IGNORE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?)",
+      [job.id.number] + job.label.columns + request)
+    try db.run(JobTransition.create, [job.id.number])
   }
 
   private mutating func lease(_ job: JobID, attempt: Int, to worker: WorkerID) throws {
@@ -149,11 +108,7 @@ struct ChangeWriter {
     try db.run(
       "INSERT OR IGNORE INTO attempts (job, attempt, worker, leased) VALUES (?, ?, ?, ?)",
       [job.number, attempt, holder, now])
-    try db.run(
-      """
-      UPDATE job_states SET state = 1, holder = ?2, attempts = ?3
-      WHERE job = ?1 AND attempts < ?3 AND state IN (0, 1)
-      """, [job.number, holder, attempt])
+    try db.run(JobTransition.lease, [job.number, holder, attempt])
   }
 
   private mutating func accept(_ report: JobReport, from worker: WorkerID) throws {
@@ -165,11 +120,7 @@ struct ChangeWriter {
       "INSERT OR IGNORE INTO results VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
       [report.address, report.job.number, report.attempt, reporter, now] + columns)
     let id = added > 0 ? db.lastInsertedRowID : try self.result(report.address)
-    try db.run(
-      """
-      UPDATE job_states SET state = 2, holder = NULL, accepted_attempt = ?, result = ?
-      WHERE job = ? AND state <> 2
-      """, [report.attempt, id, report.job.number])
+    try db.run(JobTransition.complete, [report.job.number, id, report.attempt])
     try end(report, reporter: reporter)
     try compareUnconfirmed(report.job, result: id, attempt: report.attempt)
   }
@@ -178,16 +129,14 @@ struct ChangeWriter {
   /// - Returns: false if its outcome was already recorded.
   @discardableResult
   func end(_ report: JobReport, reporter: Int64, failure: JobFailure? = nil) throws -> Bool {
+    let outcome: OutcomeCode = failure == nil ? .success : .failure
     let changed = try db.run(
       """
       INSERT INTO attempts (job, attempt, outcome, reporter, ended, reason)
       VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (job, attempt) DO UPDATE
       SET outcome = ?3, reporter = ?4, ended = ?5, reason = ?6 WHERE outcome IS NULL
       """,
-      [
-        report.job.number, report.attempt, failure == nil ? 1 : 2, reporter, now,
-        failure?.description,
-      ])
+      [report.job.number, report.attempt, outcome, reporter, now, failure?.description])
     if changed > 0, let cost = report.cost { try add(cost, of: report.job) }
     return changed > 0
   }
@@ -200,9 +149,7 @@ struct ChangeWriter {
     guard let id = try result(address) else {
       throw StoreError.missingResult(job, address: address)
     }
-    try db.run(
-      "UPDATE job_states SET state = 2, holder = NULL, result = ? WHERE job = ? AND state <> 2",
-      [id, job.number])
+    try db.run(JobTransition.complete, [job.number, id, nil])
     try compareUnconfirmed(job, result: id)
   }
 
@@ -217,68 +164,21 @@ struct ChangeWriter {
 
   /// Ends a job's lease if it is that of the reported attempt.
   func reopen(after report: JobReport) throws {
-    try db.run(
-      "UPDATE job_states SET state = 0, holder = NULL WHERE job = ? AND state = 1 AND attempts = ?",
-      [report.job.number, report.attempt])
-  }
-
-  /// Stores the content of a duplicate only if it differs from the accepted result.
-  private mutating func keepDuplicate(
-    _ report: JobReport, from worker: WorkerID, equal: Bool
-  ) throws {
-    let reporter = try row(of: worker)
-    var arguments: SQLValues = [
-      report.job.number, report.attempt, reporter, equal, now,
-    ]
-    if !equal, case .success(let result) = report.outcome {
-      arguments += result.columns
-    } else {
-      arguments += [nil, nil, nil, nil, nil]
-    }
-    try db.run("INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", arguments)
-  }
-
-  private func assess(
-    _ instruction: InstructionID, _ iteration: Int, _ assessment: Assessment
-  ) throws {
-    var arguments: SQLValues = [instruction.number, iteration]
-    switch assessment {
-    case .judged(let first, let second, let difficulty, let difficult):
-      arguments += [
-        first.teacher, first.student, second.teacher, second.student, difficulty, difficult, nil,
-      ]
-    case .unjudged(let lastText):
-      arguments += [nil, nil, nil, nil, nil, nil, lastText]
-    }
-    try db.run("INSERT OR REPLACE INTO assessments VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", arguments)
+    try db.run(JobTransition.reopen, [report.job.number, report.attempt])
   }
 
   private func keep(_ plan: TrainingPlan) throws {
     try db.run(
       """
       INSERT INTO trainings
-        (iteration, model, dataset, steps_total, recipe, planned_step, planned_state)
+        (iteration, model, dataset, steps_total, arguments, planned_step, planned_state)
       VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (iteration) DO UPDATE SET model = ?2, dataset = ?3,
-        steps_total = ?4, recipe = ?5, planned_step = ?6, planned_state = ?7, void = 0
+        steps_total = ?4, arguments = ?5, planned_step = ?6, planned_state = ?7, void = 0
       """,
       [
         plan.training.iteration, plan.model, plan.dataset, plan.stepsTotal, encode(plan.arguments),
         plan.checkpoint?.step, plan.checkpoint?.state,
       ])
-  }
-
-  private func keep(_ score: EvaluationScore) throws {
-    let key: SQLValues = [score.iteration, score.set, score.subject]
-    try db.run(
-      "INSERT OR REPLACE INTO evaluations VALUES (?, ?, ?, ?, ?, ?)",
-      key + [score.items, score.correct, score.credits])
-    try db.run(
-      "DELETE FROM evaluation_categories WHERE iteration = ? AND eval_set = ? AND subject = ?", key)
-    for (place, category) in score.categories.enumerated() {
-      try db.run(
-        "INSERT INTO evaluation_categories VALUES (?, ?, ?, ?, ?, ?, ?)",
-        key + [place, category.name, category.items, category.correct])
-    }
   }
 
   /// Only one process may run under a worker's name: record that an earlier one has left.
@@ -310,3 +210,21 @@ struct ChangeWriter {
     return row
   }
 }
+
+extension Database {
+  /// Detaches a training run's checkpoints by moving them to an unused training number. Their blobs
+  /// are then removed with those of old checkpoints.
+  func detachCheckpoints(of training: TrainingID) throws {
+    for table in ["checkpoints", "saved_segments"] {
+      try run(
+        "UPDATE OR REPLACE \(table) SET training = -1 - training WHERE training = ?",
+        [training.iteration])
+    }
+    try run(
+      "UPDATE trainings SET planned_step = NULL, planned_state = NULL WHERE iteration = ?",
+      [training.iteration])
+  }
+}
+
+/// The number that the next job will get.
+let nextJob = "(SELECT coalesce(max(id), 0) + 1 FROM jobs)"

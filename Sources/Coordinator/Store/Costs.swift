@@ -1,39 +1,37 @@
-public import Domain
+public import ComdDomain
 import Foundation
-import WireFormat
+import ComdWireFormat
 
 // A run's time breakdown by phase, from the costs that workers report with results and votes.
 
 extension ChangeWriter {
   /// Adds the cost of an attempt to the phase in which its result arrives.
   func add(_ cost: WorkCost, of job: JobID) throws {
-    let sql = "SELECT j.id, \(purposeColumns) FROM jobs j WHERE j.id = ?"
-    guard let purpose = try db.rows(sql, [job.number], { try $0.purpose() }).first else { return }
-    let (phase, iteration) = try db.phase().numbers
-    let epoch = if case .features(_, let encoder, _) = purpose { encoder } else { 0 }
-    let key: SQLValues = [phase, iteration, purpose.role.rawValue, epoch]
+    let sql = "SELECT \(labelColumns) FROM jobs j WHERE j.id = ?"
+    guard let array = try db.rows(sql, [job.number], { try $0.label(from: 0).array }).first
+    else { return }
+    let key: SQLValues = [try db.phase().name, array.name]
     var sum = cost
-    _ = try db.rows(
-      "SELECT cost FROM costs WHERE phase = ? AND iteration = ? AND role = ? AND epoch = ?", key
-    ) { sum += try $0.decoded(0, decodeWorkCost) }
-    try db.run("INSERT OR REPLACE INTO costs VALUES (?, ?, ?, ?, ?)", key + [encode(sum)])
+    _ = try db.rows("SELECT cost FROM costs WHERE phase = ? AND array = ?", key) {
+      sum += try $0.decoded(0, decodeWorkCost)
+    }
+    try db.run(
+      "INSERT OR REPLACE INTO costs VALUES (?, ?, 0, ?, ?)",
+      key + [array.role.rawValue, encode(sum)])
   }
 
   func keep(_ cost: WorkCost, _ training: TrainingID, attempt: UInt64) throws {
-    let phase: RunPhase =
-      training == .pretraining ? .pretraining : .fineTuning(iteration: training.iteration)
     try db.run(
-      "INSERT OR IGNORE INTO costs VALUES (?, ?, ?, ?, ?)",
-      [phase.numbers.phase, training.iteration, ModelRole.student.rawValue, attempt, encode(cost)])
+      "INSERT OR IGNORE INTO costs VALUES (?, 'training steps', ?, ?, ?)",
+      [training.name, attempt, ModelRole.student.rawValue, encode(cost)])
   }
 }
 
 extension RunStore {
-  /// The cost of all features that an encoder has computed in this run, by its index.
-  public func featureCost(of encoder: Int) throws(StoreError) -> WorkCost {
-    let phase = RunPhase.probing(iteration: 1).numbers.phase
-    return try read { db in
-      try db.rows("SELECT cost FROM costs WHERE phase = ? AND epoch = ?", [phase, encoder]) {
+  /// What workers have spent on an array's jobs, in all phases.
+  public func cost(of array: JobArray) throws(StoreError) -> WorkCost {
+    try read { db in
+      try db.rows("SELECT cost FROM costs WHERE array = ?", [array.name]) {
         try $0.decoded(0, decodeWorkCost)
       }
     }.reduce(into: WorkCost(), +=)
@@ -46,10 +44,10 @@ extension Database {
   /// - Parameter begun: all phase starts, in order. A phase may start more than once.
   func costs(_ begun: [RunReport.Phase], now: Date) throws -> [RunReport.PhaseCost] {
     var costs: [String: [String: WorkCost]] = [:]
-    _ = try rows("SELECT phase, iteration, role, cost FROM costs") { fields in
-      let phase = try fields.phase(from: 0)
-      costs[phase.name, default: [:]][try fields.text(2), default: WorkCost()] +=
-        try fields.decoded(3, decodeWorkCost)
+    _ = try rows("SELECT phase, role, cost FROM costs") { fields in
+      let phase = try fields.text(0)
+      let role = try fields.text(1)
+      costs[phase, default: [:]][role, default: WorkCost()] += try fields.decoded(2, decodeWorkCost)
     }
     var phases: [RunReport.PhaseCost] = []
     for (phase, end) in zip(begun, begun.dropFirst().map(\.began) + [now]) {

@@ -1,7 +1,7 @@
-import CSQLite
-import Domain
+import CComdSQLite
+import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 
 /// A connection to SQLite, which is closed with the last reference to it. A transaction belongs to
 /// the connection, so `RunStore` gives each to one caller at a time.
@@ -38,6 +38,9 @@ import Locks
   }
 
   var lastInsertedRowID: Int64 { unsafe sqlite3_last_insert_rowid(connection) }
+
+  /// How many rows this connection has inserted, changed or deleted.
+  var totalChanges: Int { Int(unsafe sqlite3_total_changes(connection)) }
 
   /// Runs any number of statements.
   func execute(_ sql: String) throws {

@@ -7,6 +7,8 @@ public struct HistoryEvent: Hashable, Sendable {
   public static let training = "training"
   /// A worker was found to be faulty; the subject is its name.
   public static let faultyWorker = "wrong worker"
+  /// A job was quarantined; the subject is its phase.
+  public static let quarantine = "given up"
 
   public var at: Date
   public var kind: String

@@ -1,7 +1,7 @@
-import BlobStore
-public import Domain
+import ComdBlobStore
+public import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 
 /// Keeps answers and what they cost, so that an answer that has arrived is not paid for again.
 ///
@@ -26,10 +26,19 @@ public struct Ledger: Sendable {
   /// Throws unless an endpoint may be sent a request. The totals include that request.
   public typealias Limit = @Sendable ([ModelRole: Total]) throws -> Void
 
+  /// The wish to send one request. Whichever write contains it decides on it, and leaves the reason
+  /// here if the request must not be sent: it exceeds the limit, or could not be counted.
+  final class Reservation: Sendable {
+    private let reason = Mutex<(any Error)?>(nil)
+
+    var refusal: (any Error)? { reason.withLock { $0 } }
+
+    func refuse(because error: any Error) { reason.withLock { $0 = error } }
+  }
+
   enum Entry: Sendable {
-    /// A request is about to be sent. The closure is called instead if it exceeds the limit, or
-    /// cannot be written.
-    case reserve(onRefusal: @Sendable (any Error) -> Void)
+    /// A request is about to be sent.
+    case reserve(Reservation)
     /// A reserved request has ended.
     case settle(Digest, TokenUsage)
     case result(Digest, GenerationResult, isBilled: Bool)
@@ -58,7 +67,8 @@ public struct Ledger: Sendable {
     """
 
   /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
-  private static let (applicationID, formatVersion) = (0x636d_646c, 3)
+  private static let applicationID = 0x636d_646c
+  private static let formatVersion = 3
 
   private enum Storage {
     case run(RunStore)
@@ -73,7 +83,10 @@ public struct Ledger: Sendable {
   public let path: String
   private let storage: Storage
 
-  fileprivate init(_ store: RunStore) { (path, storage) = (store.path, .run(store)) }
+  fileprivate init(_ store: RunStore) {
+    path = store.path
+    storage = .run(store)
+  }
 
   /// Opens or creates a ledger that belongs to no run. Only its owner can read a new one.
   ///
@@ -111,7 +124,8 @@ public struct Ledger: Sendable {
       }
       return db
     }
-    (self.path, storage) = (path, .file(Connection(db)))
+    self.path = path
+    storage = .file(Connection(db))
   }
 
   /// The results with these addresses; unknown ones are omitted.
@@ -134,9 +148,20 @@ public struct Ledger: Sendable {
     }
   }
 
-  /// Stores results that have cost nothing. An address keeps its first result.
-  public func keep(_ results: [(address: Digest, result: GenerationResult)]) throws(StoreError) {
-    try record(results.map { .result($0, $1, isBilled: false) }, as: .student, within: { _ in })
+  /// Stores results that a recipe has computed from other results. They replace those that it has
+  /// computed before, whose inputs may have been retracted since.
+  public func keep(derived results: [(address: Digest, result: GenerationResult)])
+    throws(StoreError)
+  {
+    let sql = """
+      INSERT INTO results (address, at, \(resultColumns)) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
+      ON CONFLICT (address) DO UPDATE SET (\(resultColumns)) = (?3, ?4, ?5, ?6, ?7)
+      WHERE worker IS NULL AND (\(resultColumns)) IS NOT (?3, ?4, ?5, ?6, ?7)
+      """
+    let now = Date.now.milliseconds
+    try write { db in
+      for (address, result) in results { try db.run(sql, [address, now] + result.columns) }
+    }
   }
 
   /// A role is absent until its endpoint has been sent a request.
@@ -167,18 +192,19 @@ public struct Ledger: Sendable {
   /// Writes one transaction, which is durable on return. An address keeps its first result.
   func record(_ entries: [Entry], as role: ModelRole, within limit: Limit) throws(StoreError) {
     try write { db in
-      let (before, now) = (try db.totals(), Date.now.milliseconds)
+      let before = try db.totals()
+      let now = Date.now.milliseconds
       var total = before[role] ?? Total()
       for entry in entries {
         switch entry {
-        case .reserve(let onRefusal):
+        case .reserve(let reservation):
           var more = total
           more.usage += .unreported
           do {
             try limit(before.merging([role: more]) { $1 })
             total = more
           } catch {
-            onRefusal(error)
+            reservation.refuse(because: error)
           }
         case .settle(let address, let usage):
           total.usage.release()

@@ -1,16 +1,30 @@
-import BlobStore
-public import Domain
-import Executors
-import Locks
+import ComdBlobStore
+public import ComdDomain
+import ComdExecutors
+import ComdLocks
 
 /// A backend that is asked only for the answers that a ledger does not have.
 ///
-/// An endpoint's request is counted on disk before it is sent, and its answer is there before it is
-/// returned. Equal requests that overlap in time share one answer.
+/// A missing answer is fetched in four steps, of which a local model needs only the second and the
+/// last. An endpoint repeats the first three for each retry.
+///
+/// 1. *Reserve.* The request is counted on disk, unless it would exceed the limit.
+/// 2. *Send.* The wrapped backend answers it.
+/// 3. *Settle.* What it has cost replaces the reservation.
+/// 4. *Store.* The answer is written to disk, and only then returned.
+///
+/// Equal requests that overlap in time share one fetch, which is cancelled only when all of their
+/// callers are.
 public actor LedgerBackend: Backend {
   private let executor = ThreadExecutor(label: "ledger")
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
+  }
+
+  /// An answer that is on its way.
+  private struct Fetch {
+    let meter: Meter
+    let task: Task<Reply, any Error>
   }
 
   /// How long a cancelled request may still take: its answer is paid for anyway.
@@ -18,20 +32,23 @@ public actor LedgerBackend: Backend {
 
   public nonisolated let ledger: Ledger
   private let backend: any Backend
-  private let role: ModelRole
-  private let limit: Ledger.Limit
-  /// Entries that arrive during a write share the next one (group commit).
-  private let unwritten = Mutex<[Ledger.Entry]>([])
-  private var open: [Digest: (call: Call, task: Task<Reply, any Error>)] = [:]
-  /// The number of requests that were answered from the ledger, and by the backend.
-  public private(set) var (hits, misses) = (0, 0)
+  /// Any thread appends to it, but only this actor flushes it.
+  private nonisolated let queue: LedgerQueue
+  /// By the address of their request.
+  private var fetches: [Digest: Fetch] = [:]
+  /// The number of requests that were answered from the ledger.
+  public private(set) var hits = 0
+  /// The number of requests that were passed on to the backend.
+  public private(set) var misses = 0
 
   /// - Parameter role: to whose total the costs are added.
   public init(
     _ backend: any Backend, as role: ModelRole, ledger: Ledger,
     limit: @escaping Ledger.Limit = { _ in }
   ) {
-    (self.backend, self.role, self.ledger, self.limit) = (backend, role, ledger, limit)
+    self.backend = backend
+    self.ledger = ledger
+    queue = LedgerQueue(for: ledger, role: role, limit: limit)
   }
 
   public var capacity: Int { get async { await backend.capacity } }
@@ -39,126 +56,144 @@ public actor LedgerBackend: Backend {
   /// - Throws: also `StoreError`, or the error of the limit.
   public func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
     let address = Digest(of: request)
-    while let (call, task) = open[address], !call.join() { _ = await task.result }
-    if open[address] == nil {
-      if let result = try ledger.results(for: [address])[address] {
-        hits += 1
-        return Reply(.success(result))
-      }
-      try Task.checkCancellation()
-      misses += 1
+    while let fetch = fetches[address] {
+      if fetch.meter.join() { return try await reply(of: fetch) }
+      // All of its callers have left, so it is being cancelled. It may still store its answer, and
+      // another caller may start the next fetch before this one continues.
+      _ = await fetch.task.result
     }
-    let (call, task) = open[address] ?? start(request, images, at: address)
-    return try await withTaskCancellationHandler {
-      try await task.value
-    } onCancel: {
-      guard let isInFlight = call.leave() else { return }
-      if !isInFlight { return task.cancel() }
-      Task {
-        try? await Task.sleep(for: Self.grace)
-        task.cancel()
-      }
+    if let result = try ledger.results(for: [address])[address] {
+      hits += 1
+      return Reply(.success(result))
     }
+    try Task.checkCancellation()
+    misses += 1
+    return try await reply(of: startFetch(request, images, at: address))
   }
 
-  /// Counts the requests that `probe` sends outside of any answer.
-  public func counting<Value: Sendable>(_ probe: @Sendable () async throws -> Value) async throws
+  /// Counts the requests that `check` sends outside of any answer.
+  public func counting<Value: Sendable>(_ check: @Sendable () async throws -> Value) async throws
     -> Value
   {
-    defer { try? write() }
-    return try await $requestMeter.withValue(Call(self, Digest(hashing: [])), operation: probe)
+    defer { try? flush() }
+    let meter = Meter(of: self, address: Digest(hashing: []))
+    return try await $requestMeter.withValue(meter, operation: check)
   }
 
-  private func start(_ request: GenerationRequest, _ images: [InputImage], at address: Digest) -> (
-    call: Call, task: Task<Reply, any Error>
-  ) {
-    let call = Call(self, address)
+  /// The task is detached, because it belongs to none of its callers.
+  private func startFetch(_ request: GenerationRequest, _ images: [InputImage], at address: Digest)
+    -> Fetch
+  {
+    let meter = Meter(of: self, address: address)
     let task = Task.detached { [self] in
-      let reply: Result<Reply, any Error>
+      let reply: Reply
       do {
-        reply = .success(
-          try await $requestMeter.withValue(call) {
-            try await backend.answer(request, images: images)
-          })
+        reply = try await $requestMeter.withValue(meter) {
+          try await backend.answer(request, images: images)
+        }
       } catch {
-        reply = .failure(error)
+        try await endFetch(at: address)
+        throw error
       }
-      if case .success(let result)? = try? reply.get().outcome {
-        enqueue(.result(address, result, isBilled: call.state.withLock { $0.isBilled }))
+      if case .success(let result) = reply.outcome {
+        queue.append(.result(address, result, isBilled: meter.isBilled))
       }
-      try await close(address)
-      return try reply.get()
+      try await endFetch(at: address)
+      return reply
     }
-    open[address] = (call, task)
-    return (call, task)
+    let fetch = Fetch(meter: meter, task: task)
+    fetches[address] = fetch
+    return fetch
   }
 
-  private func close(_ address: Digest) throws {
-    open[address] = nil
-    try write()
-  }
-
-  private nonisolated func enqueue(_ entry: Ledger.Entry) {
-    unwritten.withLock { $0.append(entry) }
-  }
-
-  private func write() throws {
-    // A copy, because ThreadSanitizer cannot track the release of shared storage.
-    let entries = unwritten.withLock { $0.map { $0 } }
-    if entries.isEmpty { return }
-    do {
-      try ledger.record(entries, as: role, within: limit)
-    } catch {
-      // These requests will not be sent, so a later write must not charge them. What has been paid
-      // for waits for that write.
-      var paid: [Ledger.Entry] = []
-      for entry in entries {
-        if case .reserve(let onRefusal) = entry { onRefusal(error) } else { paid.append(entry) }
+  /// Waits for a fetch that the caller has started or joined.
+  private func reply(of fetch: Fetch) async throws -> Reply {
+    try await withTaskCancellationHandler {
+      try await fetch.task.value
+    } onCancel: {
+      switch fetch.meter.leave() {
+      case .othersWait: break
+      case .nothingInFlight: fetch.task.cancel()
+      case .requestInFlight:
+        Task {
+          try? await Task.sleep(for: Self.grace)
+          fetch.task.cancel()
+        }
       }
-      unwritten.withLock { $0.replaceSubrange(..<entries.count, with: paid) }
-      throw error
     }
-    unwritten.withLock { $0.removeFirst(entries.count) }
   }
 
-  /// The requests for one answer, and the callers that wait for it.
-  private final class Call: RequestMeter {
-    let state = Mutex((callers: 1, inFlight: 0, isBilled: false))
+  /// This does not suspend, so an equal request finds either the fetch or its stored answer.
+  private func endFetch(at address: Digest) throws {
+    fetches[address] = nil
+    try flush()
+  }
+
+  private func flush() throws { try queue.flush() }
+}
+
+extension LedgerBackend {
+  /// Counts the requests of one fetch, and the callers that wait for it. One lock covers both, so
+  /// that no request starts after the last caller has left.
+  private final class Meter: RequestMeter {
+    /// What a caller leaves behind.
+    enum Departure {
+      case othersWait
+      case nothingInFlight
+      case requestInFlight
+    }
+
+    private struct State {
+      var callers = 1
+      var requestsInFlight = 0
+      var isBilled = false
+    }
+
+    private let state = Mutex(State())
     private let owner: LedgerBackend
     private let address: Digest
 
-    init(_ owner: LedgerBackend, _ address: Digest) {
-      (self.owner, self.address) = (owner, address)
+    init(of owner: LedgerBackend, address: Digest) {
+      self.owner = owner
+      self.address = address
     }
 
-    /// Fails once all callers have left.
+    /// Whether a request has been settled, which that of a local model never is.
+    var isBilled: Bool { state.withLock { $0.isBilled } }
+
+    /// Adds a caller.
+    ///
+    /// - Returns: false if it is too late, because all callers have left.
     func join() -> Bool {
-      state.withLock {
-        $0.callers += $0.callers.signum()
-        return $0.callers > 0
+      state.withLock { state in
+        guard state.callers > 0 else { return false }
+        state.callers += 1
+        return true
       }
     }
 
-    /// - Returns: for the last caller, whether a request is in flight.
-    func leave() -> Bool? {
-      state.withLock {
-        $0.callers -= 1
-        return $0.callers == 0 ? $0.inFlight > 0 : nil
+    /// Removes a caller that was cancelled.
+    func leave() -> Departure {
+      state.withLock { state in
+        state.callers -= 1
+        if state.callers > 0 { return .othersWait }
+        return state.requestsInFlight > 0 ? .requestInFlight : .nothingInFlight
       }
     }
 
     func reserve() async throws {
-      try state.withLock {
-        if $0.callers == 0 { throw CancellationError() }
-        $0.inFlight += 1
+      try state.withLock { state in
+        guard state.callers > 0 else { throw CancellationError() }
+        state.requestsInFlight += 1
       }
-      let refusal = Mutex<(any Error)?>(nil)
-      owner.enqueue(.reserve { error in refusal.withLock { $0 = error } })
-      // A write that had this entry and failed has refused it. Any other failure is not about it.
-      try? await owner.write()
-      if let error = refusal.withLock({ $0 }) {
-        state.withLock { $0.inFlight -= 1 }
-        throw error
+      let reservation = Ledger.Reservation()
+      owner.queue.append(.reserve(reservation))
+      // This write or an earlier one decides on the reservation, and refuses it if it fails. Any
+      // other failure is not about this request.
+      try? await owner.flush()
+      if let refusal = reservation.refusal {
+        state.withLock { $0.requestsInFlight -= 1 }
+        throw refusal
       }
       if Task.isCancelled {
         settle(TokenUsage())
@@ -167,8 +202,11 @@ public actor LedgerBackend: Backend {
     }
 
     func settle(_ usage: TokenUsage) {
-      state.withLock { ($0.inFlight, $0.isBilled) = ($0.inFlight - 1, true) }
-      owner.enqueue(.settle(address, usage))
+      state.withLock { state in
+        state.requestsInFlight -= 1
+        state.isBilled = true
+      }
+      owner.queue.append(.settle(address, usage))
     }
   }
 }

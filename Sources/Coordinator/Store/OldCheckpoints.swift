@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 
 extension RunStore {
   /// Removes the large checkpoints that no restart needs: all those of finished training runs, and

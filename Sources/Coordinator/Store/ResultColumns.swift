@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The columns of a result, in `results` and in `duplicates`.
 let resultColumns = "stop, prompt_tokens, text, tokens, probabilities"

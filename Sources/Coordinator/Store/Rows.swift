@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import CSQLite
+import CComdSQLite
 
 /// A row whose values are read by position. An invalid value throws an error instead of crashing.
 ///
@@ -119,14 +119,6 @@ struct Fields {
       throw damaged(index)
     }
     return stop
-  }
-
-  /// Reads a phase's number, and its iteration from the next column.
-  func phase(from first: Int) throws(StoreError) -> RunPhase {
-    let phase = try RunPhase(
-      phase: integer(first, in: .counts), iteration: integer(first + 1, in: .iterations))
-    guard let phase else { throw damaged(first) }
-    return phase
   }
 
   func damaged(_ index: Int) -> StoreError {

@@ -1,5 +1,5 @@
 import Foundation
-import BlobStore
+import ComdBlobStore
 
 extension RunStore {
   /// Copies a run to a new folder, even while a coordinator is working on it.

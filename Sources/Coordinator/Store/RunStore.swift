@@ -1,8 +1,7 @@
-public import Domain
+public import ComdDomain
 public import Foundation
-public import BlobStore
-import Executors
-import Locks
+public import ComdBlobStore
+import ComdLocks
 
 /// The durable state of a run: everything in its folder that must survive a power failure.
 ///
@@ -20,6 +19,7 @@ public final class RunStore: Sendable {
   /// Idle read connections; nil if the store is closed.
   private let readers = Mutex<[Database]?>([])
   private let lock: Mutex<FolderLock?>
+  private let writeObserver = Mutex<(@Sendable () throws -> Void)?>(nil)
   /// Row IDs of workers whose rows are committed.
   private let workers = Mutex<[WorkerID: Int64]>([:])
 
@@ -34,7 +34,8 @@ public final class RunStore: Sendable {
     }
     let lock = try holding(folder)
     writer = Mutex(try openForWriting(path, folder: folder))
-    (self.folder, self.path) = (folder, path)
+    self.folder = folder
+    self.path = path
     self.lock = Mutex(lock)
     blobs = try naming(folder) { try BlobFolder(path: folder + "/blobs") }
     uploads = Uploads(into: blobs)
@@ -43,27 +44,50 @@ public final class RunStore: Sendable {
   /// Opens a run read-only and without locking, even while a coordinator is using it.
   ///
   /// - Throws: if there is no run, or it has an incompatible schema version.
-  public init(reading folder: String) throws(StoreError) {
-    try Self.checkFolder(folder)
-    (self.folder, path) = (folder, folder + "/run.sqlite")
+  public convenience init(reading folder: String) throws(StoreError) {
+    try self.init(reading: folder, as: .run)
+  }
+
+  /// Opens a run of this version or of comd 2.0 read-only, to reuse what it has computed. Of the
+  /// latter, only the ledger, the facts, the evaluations and `selectedImages` can be read.
+  public convenience init(reusing folder: String) throws(StoreError) {
+    try self.init(reading: folder, as: .source)
+  }
+
+  private init(reading folder: String, as use: Use) throws(StoreError) {
+    try Self.checkFolder(folder, as: use)
+    self.folder = folder
+    path = folder + "/run.sqlite"
     writer = Mutex(nil)
     lock = Mutex(nil)
     blobs = BlobFolder(reading: folder + "/blobs")
     uploads = Uploads(into: blobs)
-    _ = try read { try $0.hasSchema(folder: folder) }
+    _ = try read { try $0.hasSchema(folder: folder, as: use) }
+  }
+
+  /// What a command does with a run's folder.
+  public enum Use: Sendable {
+    /// It resumes or shows the run.
+    case run
+    /// It only reuses the run's results.
+    case source
+
+    fileprivate func allows(_ version: Int) -> Bool {
+      version == schemaVersion || (self == .source && version == importableSchemaVersion)
+    }
   }
 
   /// Checks the files and the format version of the run in a folder, if there is one, without
   /// creating or changing any file. Every command calls it before it touches a run's folder.
   ///
   /// - Throws: `StoreError.notPlainFile` or `StoreError.otherVersion`.
-  public static func checkFolder(_ folder: String) throws(StoreError) {
+  public static func checkFolder(_ folder: String, as use: Use = .run) throws(StoreError) {
     try RunEntries.requirePlainFiles(in: folder)
     // Even a read-only connection would create the WAL's files. Whatever else is wrong with the
     // database is reported when it is opened.
     let database = try? Database(folder + "/run.sqlite", isReadOnly: true, isImmutable: true)
     let version = (try? database?.count("PRAGMA user_version")) ?? 0
-    if version != 0, version != schemaVersion {
+    if version != 0, !use.allows(version) {
       throw .otherVersion(folder: folder, format: version)
     }
   }
@@ -95,9 +119,19 @@ public final class RunStore: Sendable {
     try naming(path) {
       try writer.withLock { db in
         guard let db else { throw StoreError.io(path: path, reason: "it is not open for writing") }
-        return try body(db)
+        guard let observer = writeObserver.withLock({ $0 }) else { return try body(db) }
+        let changesBefore = db.totalChanges
+        let value = try body(db)
+        if db.totalChanges != changesBefore { try observer() }
+        return value
       }
     }
+  }
+
+  /// For tests: calls `observer` after each write that has changed a row. If it throws, so does the
+  /// write, although it is durable, as if the process had been killed at that moment.
+  func observeWrites(_ observer: (@Sendable () throws -> Void)?) {
+    writeObserver.withLock { $0 = observer }
   }
 
   /// Applies all changes in one transaction; they are durable on return. Reapplying a change has no
@@ -105,14 +139,13 @@ public final class RunStore: Sendable {
   ///
   /// - Parameters:
   ///   - history: history events, for reports.
-  ///   - journal: the events that caused the changes.
   ///   - time: timestamp of leases, results and joins.
   /// - Precondition: an accepted report carries a result, a failed one a failure.
   public func commit(
-    _ changes: [Change], history: [HistoryEvent] = [], journal: JournalBatch? = nil,
+    _ changes: [Change], history: [HistoryEvent] = [],
     at time: Date = Date()
   ) throws(StoreError) {
-    if changes.isEmpty && history.isEmpty && journal == nil { return }
+    if changes.isEmpty && history.isEmpty { return }
     let known = workers.withLock { $0 }
     let now = time.milliseconds
     let after = try write { db in
@@ -124,7 +157,6 @@ public final class RunStore: Sendable {
             "INSERT INTO events (at, kind, subject, words) VALUES (?, ?, ?, ?)",
             [event.at.milliseconds, event.kind, event.subject, event.words])
         }
-        try journal?.insert(into: db, at: now)
         return writer.workers
       }
     }
@@ -132,18 +164,8 @@ public final class RunStore: Sendable {
   }
 
   /// Everything that the state machine needs to resume; in a new folder only the preparing phase.
-  ///
-  /// Two threads read in separate snapshots, so nothing may be committed meanwhile.
   public func restore() throws(StoreError) -> RestoredRun {
-    let parts = concurrentMap([false, true], chunk: 1) { isPool in
-      Result { try read { try isPool ? $0.restorePool() : $0.restoreButPool() } }
-    }
-    return try naming(path) {
-      var run = try parts[0].get()
-      let pool = try parts[1].get()
-      (run.instructions, run.tuningIteration) = (pool.instructions, pool.tuningIteration)
-      return run
-    }
+    try read { try $0.restore() }
   }
 
   public func phase() throws(StoreError) -> RunPhase {
@@ -161,7 +183,7 @@ public final class RunStore: Sendable {
   /// - Returns: the number of new results.
   /// - Throws: `StoreError.otherKernelSet` if this run already uses another kernel set.
   public func importResults(from other: String) throws(StoreError) -> Int {
-    try Self.checkFolder(other)
+    try Self.checkFolder(other, as: .source)
     let source = URL(filePath: other + "/run.sqlite")
     return try write { db in
       try naming(source.path) {
@@ -183,7 +205,7 @@ public final class RunStore: Sendable {
           """
           INSERT OR IGNORE INTO results (address, at, \(resultColumns))
           SELECT address, at, \(resultColumns) FROM other.results
-          WHERE length(address) = 32 AND prompt_tokens BETWEEN 0 AND \(UInt32.max)
+          WHERE \(isInLedger) AND prompt_tokens BETWEEN 0 AND \(UInt32.max)
           """)
       }
     }
@@ -205,7 +227,9 @@ public final class RunStore: Sendable {
   }
 
   public func setValue(_ key: String, _ value: some Encodable) throws {
-    try setFact(key, String(decoding: JSONEncoder().encode(value), as: UTF8.self))
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .sortedKeys
+    try setFact(key, String(decoding: encoder.encode(value), as: UTF8.self))
   }
 
   /// Changes the list in one statement, because commits add faulty workers to it meanwhile.
@@ -240,10 +264,11 @@ public final class RunStore: Sendable {
 
   // The run's history, for reports and people.
 
-  /// The first 100,000 events, oldest first.
-  public func events() throws(StoreError) -> [HistoryEvent] {
-    try read { db in
-      try db.rows("SELECT at, kind, subject, words FROM events ORDER BY id LIMIT 100000") {
+  /// All events of a kind, oldest first.
+  public func events(ofKind kind: String) throws(StoreError) -> [HistoryEvent] {
+    let sql = "SELECT at, kind, subject, words FROM events WHERE kind = ? ORDER BY id"
+    return try read { db in
+      try db.rows(sql, [kind]) {
         try HistoryEvent(at: $0.date(0), kind: $0.text(1), subject: $0.text(2), words: $0.text(3))
       }
     }
@@ -304,12 +329,12 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
 extension Database {
   /// False for a new database.
   /// - Throws: if the database belongs to another program or version.
-  fileprivate func hasSchema(folder: String) throws -> Bool {
+  fileprivate func hasSchema(folder: String, as use: RunStore.Use = .run) throws -> Bool {
     let names = try rows("SELECT name FROM sqlite_master") { try $0.text(0) }
     if names.isEmpty { return false }
     guard names.contains("facts") else { throw BlobError.taken(path: path) }
     let version = try count("PRAGMA user_version")
-    if version == schemaVersion { return true }
+    if use.allows(version) { return true }
     throw StoreError.otherVersion(folder: folder, format: version)
   }
 
@@ -318,6 +343,9 @@ extension Database {
   }
 
   func setFact(_ key: String, _ value: String) throws {
-    try run("INSERT OR REPLACE INTO facts VALUES (?, ?)", [key, value])
+    // Each start sets some facts again, which then needs no sync.
+    try run(
+      "INSERT INTO facts VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2 WHERE value <> ?2",
+      [key, value])
   }
 }

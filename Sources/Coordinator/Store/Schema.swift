@@ -1,10 +1,24 @@
+import ComdDomain
+
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
-/// version is neither read nor modified. comd 1.x wrote 16 to 18.
-let schemaVersion = 22
+/// version is never modified. comd 1.x wrote 16 to 18.
+let schemaVersion = 23
 
-/// The instructions that were selected or generated in iteration `?1` or later.
-let isAddedSince = "tuning > max(1, ?1)"
+/// The format version of comd 2.0. A new run can import the results of such a run and read its
+/// facts, because the tables `results`, `facts`, `workers` and `evaluations` have kept their
+/// columns.
+let importableSchemaVersion = 22
+
+/// The number of finished training runs. Each row that a recipe writes stores it in the column
+/// `after_training`, which tells a `Retraction` what has been derived since the last one.
+let finishedTrainings = "(SELECT count(*) FROM trainings WHERE export_model IS NOT NULL)"
+
+/// The tables that have the column `after_training`.
+let derivedTables = [
+  "decisions", "instructions", "instruction_details", "training_images", "assessments", "proposals",
+  "evaluations", "evaluation_categories",
+]
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
@@ -12,73 +26,58 @@ let disagreement = "abs(first_teacher - first_student - second_teacher + second_
 /// - `jobs` holds the large, constant part of a job, `job_states` the small, changing part, so that
 ///   a commit rewrites few pages.
 /// - Times are milliseconds since 1970, digests blobs of 32 bytes, tokens little-endian i32.
-/// - Codes for purposes, states and proposals are defined in Codes.swift.
+/// - A job's `state` is a `JobStateCode`. With `recheck`, its quarantine has outlasted a
+///   retraction, so a recipe has to compare its request with the one that it has now.
+/// - In `run`, `phase_start` is the first job of the phase, and `derived_start` the first job after
+///   the last finished training run.
 /// - For `probabilities` see `StoredProbabilities`, for `credits` `EvaluationScore.credits`.
-/// - The outcome of an attempt is 1 with a result, 2 with a failure, NULL before either.
+/// - An attempt's `outcome` is an `OutcomeCode`, and a duplicate's `comparison` a `ComparisonCode`.
 /// - `workers` has a row for each process.
-let tables = """
+let tables = clusterTables + Ledger.tables + recordTables
+
+private let clusterTables = """
   CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
-
   CREATE TABLE run (
-    id INTEGER PRIMARY KEY CHECK (id = 1), phase INTEGER NOT NULL, iteration INTEGER NOT NULL);
-
+    id INTEGER PRIMARY KEY CHECK (id = 1), phase TEXT NOT NULL, iteration INTEGER,
+    phase_start INTEGER NOT NULL, derived_start INTEGER NOT NULL, retractions INTEGER NOT NULL);
+  INSERT INTO run VALUES (1, '\(RunPhase.preparing.kind)', NULL, 1, 1, 0);
+  CREATE TABLE decisions (
+    name TEXT PRIMARY KEY, value BLOB NOT NULL, after_training INTEGER NOT NULL);
+  CREATE TABLE working_models (model BLOB PRIMARY KEY) WITHOUT ROWID;
   CREATE TABLE workers (
     id INTEGER PRIMARY KEY, name TEXT NOT NULL, incarnation INTEGER NOT NULL, kernel_set TEXT,
     joined INTEGER, left INTEGER, reason TEXT, busy_ms INTEGER NOT NULL DEFAULT 0,
     UNIQUE (name, incarnation));
 
-  CREATE TABLE instructions (
-    id INTEGER PRIMARY KEY, image BLOB, text TEXT NOT NULL, task TEXT NOT NULL,
-    record TEXT, turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL);
-  CREATE INDEX instructions_tuning ON instructions (tuning);
-
-  -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
-  CREATE TABLE instruction_details (instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT);
-
   CREATE TABLE jobs (
-    id INTEGER PRIMARY KEY, purpose INTEGER NOT NULL, iteration INTEGER, instruction INTEGER,
-    presentation INTEGER, judge_attempt INTEGER, subject TEXT, eval_set INTEGER, item INTEGER,
-    address BLOB NOT NULL, request BLOB NOT NULL);
-  CREATE INDEX jobs_iteration ON jobs (iteration);
-
+    id INTEGER PRIMARY KEY, array TEXT NOT NULL, item INTEGER NOT NULL, role TEXT NOT NULL,
+    unit INTEGER NOT NULL, address BLOB NOT NULL, request BLOB NOT NULL);
+  CREATE INDEX jobs_label ON jobs (array, item);
   CREATE TABLE job_states (
     job INTEGER PRIMARY KEY, state INTEGER NOT NULL, attempts INTEGER NOT NULL, holder INTEGER,
-    accepted_attempt INTEGER, result INTEGER);
-
+    accepted_attempt INTEGER, result INTEGER, recheck INTEGER NOT NULL DEFAULT 0);
   CREATE TABLE attempts (
     job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER, leased INTEGER,
     outcome INTEGER, reporter INTEGER, ended INTEGER, reason TEXT,
     PRIMARY KEY (job, attempt)) WITHOUT ROWID;
-  CREATE INDEX attempts_failed ON attempts (job, attempt) WHERE outcome = 2;
-
-  \(Ledger.tables)
+  CREATE INDEX attempts_failed ON attempts (job, attempt) WHERE outcome = \(code: .failure);
 
   CREATE TABLE duplicates (
-    job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER NOT NULL, equal INTEGER NOT NULL,
-    at INTEGER NOT NULL, stop INTEGER, prompt_tokens INTEGER, text TEXT, tokens BLOB,
-    probabilities BLOB, PRIMARY KEY (job, attempt, worker)) WITHOUT ROWID;
-
-  CREATE TABLE assessments (
-    instruction INTEGER NOT NULL, iteration INTEGER NOT NULL,
-    first_teacher REAL, first_student REAL, second_teacher REAL, second_student REAL,
-    difficulty REAL, difficult INTEGER, last_text TEXT,
-    PRIMARY KEY (iteration, instruction)) WITHOUT ROWID;
-
-  CREATE TABLE proposals (
-    source INTEGER NOT NULL, iteration INTEGER NOT NULL, outcome INTEGER NOT NULL,
-    instruction INTEGER, rouge_l REAL, form TEXT,
-    PRIMARY KEY (iteration, source)) WITHOUT ROWID;
+    job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER NOT NULL,
+    comparison INTEGER NOT NULL, at INTEGER NOT NULL, stop INTEGER, prompt_tokens INTEGER,
+    text TEXT, tokens BLOB, probabilities BLOB, PRIMARY KEY (job, attempt, worker)) WITHOUT ROWID;
 
   CREATE TABLE trainings (
     iteration INTEGER PRIMARY KEY, model BLOB NOT NULL, dataset BLOB NOT NULL,
-    steps_total INTEGER NOT NULL, recipe BLOB NOT NULL, planned_step INTEGER, planned_state BLOB,
-    epoch INTEGER NOT NULL DEFAULT 0, export_model BLOB, export_weights BLOB,
-    rollback INTEGER NOT NULL DEFAULT 0, -- the epoch of the last one
+    steps_total INTEGER NOT NULL, arguments BLOB NOT NULL, planned_step INTEGER, planned_state BLOB,
+    attempt INTEGER NOT NULL DEFAULT 0, -- the highest that has been opened
+    export_model BLOB, export_weights BLOB,
+    rollback_attempt INTEGER NOT NULL DEFAULT 0, -- that of the last rollback, or 0
     void INTEGER NOT NULL DEFAULT 0); -- whether it is to be planned again
 
   CREATE TABLE steps (
-    training INTEGER NOT NULL, step INTEGER NOT NULL, loss REAL, epoch INTEGER NOT NULL DEFAULT 0,
-    tokens INTEGER, sum_of_squares REAL,
+    training INTEGER NOT NULL, step INTEGER NOT NULL, loss REAL,
+    attempt INTEGER NOT NULL DEFAULT 0, tokens INTEGER, sum_of_squares REAL,
     confirmed INTEGER NOT NULL DEFAULT 0, -- whether a second worker computed each gradient
     PRIMARY KEY (training, step)) WITHOUT ROWID;
 
@@ -91,33 +90,48 @@ let tables = """
     training INTEGER NOT NULL, step INTEGER NOT NULL, state BLOB NOT NULL, at INTEGER NOT NULL,
     PRIMARY KEY (training, step)) WITHOUT ROWID;
 
-  CREATE TABLE evaluations (
-    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB,
-    PRIMARY KEY (iteration, eval_set, subject)) WITHOUT ROWID;
-
-  CREATE TABLE evaluation_categories (
-    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
-    PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
-
-  -- A row for each attempt at a training step; with epoch 0, the sum over a model's jobs. For
-  -- features, the epoch is the index of the encoder.
+  -- A row for each attempt at a training step, and with attempt 0 the sum over an array's jobs.
   CREATE TABLE costs (
-    phase INTEGER NOT NULL, iteration INTEGER NOT NULL, role TEXT NOT NULL, epoch INTEGER NOT NULL,
-    cost BLOB NOT NULL, PRIMARY KEY (phase, iteration, role, epoch)) WITHOUT ROWID;
-
+    phase TEXT NOT NULL, array TEXT NOT NULL, attempt INTEGER NOT NULL, role TEXT NOT NULL,
+    cost BLOB NOT NULL, PRIMARY KEY (phase, array, attempt)) WITHOUT ROWID;
   CREATE TABLE events (
     id INTEGER PRIMARY KEY AUTOINCREMENT, at INTEGER NOT NULL, kind TEXT NOT NULL,
     subject TEXT NOT NULL, words TEXT NOT NULL);
 
-  CREATE TABLE journal (
-    id INTEGER PRIMARY KEY, at INTEGER NOT NULL, is_start INTEGER NOT NULL,
-    total_bytes INTEGER NOT NULL, records BLOB NOT NULL);
+  CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
+  """
+
+/// The tables that recipes fill with `Record`s. The coordinator only displays them.
+private let recordTables = """
+  CREATE TABLE instructions (
+    id INTEGER PRIMARY KEY, image BLOB, text TEXT NOT NULL, task TEXT NOT NULL, record TEXT,
+    turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL, after_training INTEGER);
+  CREATE INDEX instructions_tuning ON instructions (tuning);
+  -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
+  CREATE TABLE instruction_details (
+    instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT, after_training INTEGER);
+  CREATE TABLE training_images (
+    number INTEGER PRIMARY KEY, iteration INTEGER NOT NULL, name TEXT NOT NULL,
+    digest BLOB NOT NULL, label TEXT, after_training INTEGER);
+  CREATE TABLE assessments (
+    instruction INTEGER NOT NULL, iteration INTEGER NOT NULL, first_teacher REAL,
+    first_student REAL, second_teacher REAL, second_student REAL, difficulty REAL,
+    difficult INTEGER, last_text TEXT, after_training INTEGER,
+    PRIMARY KEY (iteration, instruction)) WITHOUT ROWID;
+  CREATE TABLE proposals (
+    source INTEGER NOT NULL, iteration INTEGER NOT NULL, outcome INTEGER NOT NULL,
+    instruction INTEGER, rouge_l REAL, form TEXT, after_training INTEGER,
+    PRIMARY KEY (iteration, source)) WITHOUT ROWID;
+  CREATE TABLE evaluations (
+    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
+    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB, after_training INTEGER,
+    PRIMARY KEY (iteration, eval_set, subject)) WITHOUT ROWID;
+  CREATE TABLE evaluation_categories (
+    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
+    place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
+    after_training INTEGER, PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
 
   -- For the dashboard, which has to search millions of instructions quickly.
-  CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
-  CREATE INDEX jobs_instruction ON jobs (instruction, purpose);
   CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)
     WHERE last_text IS NULL;
   CREATE INDEX assessments_disagreement ON assessments (iteration, \(disagreement))

@@ -1,6 +1,6 @@
-import CSQLite
-public import Domain
-public import BlobStore
+import CComdSQLite
+public import ComdDomain
+public import ComdBlobStore
 
 /// Why a store operation failed. The cause is external, never a bug.
 public enum StoreError: Error, Hashable, Sendable {
@@ -33,6 +33,10 @@ extension StoreError: CustomStringConvertible {
     case .locked(let folder, let holder):
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
         + "or choose another folder"
+    case .otherVersion(let folder, importableSchemaVersion):
+      "\(folder) is a run of comd 2.0, which this version cannot resume or show; it is left "
+        + "unchanged. To reuse its answers, start a run in another --dir with `--results-from "
+        + "\(folder)`. Its `student` still loads"
     case .otherVersion(let folder, let format) where format < schemaVersion:
       "\(folder) is a run of comd 1.x, which this version cannot read; it is left unchanged. Use "
         + "comd 1.1 for it, or start a new run in another folder. Its `student` still loads"

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 public import Foundation
 
 /// The timeline of a run. Times are seconds since 1970.

@@ -1,10 +1,10 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import Inference
-import PromptEncoding
-import Transformer
+import ComdInference
+import ComdPromptEncoding
+import ComdTransformer
 
 /// A streamed chunk of a response.
 struct ChatProgress: Sendable {
@@ -34,7 +34,8 @@ struct ChatEngine: Sendable {
   private var contextMax: Int { backend.contextMax }
 
   init(_ backend: LocalBackend, template: ChatTemplate) throws {
-    (self.backend, self.template) = (backend, template)
+    self.backend = backend
+    self.template = template
     defaults = try ChatRequest(defaults: backend.model.generationConfig)
   }
 
@@ -54,7 +55,8 @@ struct ChatEngine: Sendable {
     }
     let (stream, response) = AsyncThrowingStream.makeStream(of: ChatProgress.self)
     let decoding = Task {
-      var (text, sentTokens) = (ReplyText(stops: stops), 0)
+      var text = ReplyText(stops: stops)
+      var sentTokens = 0
       do {
         for try await update in updates {
           let progress = progress(of: update, &text, after: sentTokens)
@@ -106,7 +108,8 @@ struct ChatEngine: Sendable {
   private func progress(
     of update: LocalBackend.Update, _ sent: inout ReplyText, after sentTokens: Int
   ) -> ChatProgress {
-    let (answer, isWhole) = (update.answer, update.cost != nil)
+    let answer = update.answer
+    let isWhole = update.cost != nil
     let (text, isStopped) = sent.advance(
       to: encoder.tokenizer.decode(answer.tokens),
       settledBytes: isWhole ? nil : encoder.tokenizer.decodeSettled(answer.tokens).utf8.count)

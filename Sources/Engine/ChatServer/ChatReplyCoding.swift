@@ -1,5 +1,5 @@
 import Foundation
-import Transformer
+import ComdTransformer
 
 /// Encodes chat completion responses as JSON.
 struct ChatReplyCoding: Sendable {

@@ -1,10 +1,10 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import BlobStore
-import Schemas
-import Transformer
+import ComdBlobStore
+import ComdSchemas
+import ComdTransformer
 
 /// A request error, in the format of the OpenAI API.
 public struct ChatProblem: Error, CustomStringConvertible {
@@ -48,7 +48,7 @@ struct ChatRequest {
   var includesUsage: Bool?
   var logprobs: Bool?
   var topLogprobs: Int?
-  /// From `response_format`; nil for free text.
+  /// The schema of `response_format`, or nil for free text.
   var schema: JSONSchema?
 
   /// The sampling parameters; a request without a seed gets a random one.
@@ -75,18 +75,21 @@ struct ChatRequest {
   /// The messages in the model's chat template, and the encoded image files.
   func prompt(
     in template: ChatTemplate
-  ) throws -> (prompt: Domain.Prompt, images: [Digest: [UInt8]]) {
+  ) throws -> (prompt: ComdDomain.Prompt, images: [Digest: [UInt8]]) {
     var images: [Digest: [UInt8]] = [:]
-    var list: [Domain.Message<Digest>] = []
+    var list: [ComdDomain.Message<Digest>] = []
     for message in messages {
       let isSystem = ["system", "developer"].contains(message.role)
-      let role: Domain.Message<Digest>.Role =
-        isSystem && (list.last?.role ?? .system) == .system
-        ? .system : list.last?.role == .user ? .assistant : .user
+      let role: ComdDomain.Message<Digest>.Role =
+        switch list.last?.role {
+        case nil, .system?: isSystem ? .system : .user
+        case .user?: .assistant
+        case .assistant?: .user
+        }
       guard role == .system || message.role == role.rawValue else {
         throw ChatProblem("messages: after the system prompt, user and assistant must alternate")
       }
-      let parts = try message.parts.map { part -> Domain.Message<Digest>.Part in
+      let parts = try message.parts.map { part -> ComdDomain.Message<Digest>.Part in
         switch part {
         case .string(let text): return .text(text)
         case .image(let url) where role == .user:
@@ -97,7 +100,7 @@ struct ChatRequest {
         case .image: throw ChatProblem("messages: only user messages may have images")
         }
       }
-      list.append(Domain.Message(role: role, parts: parts))
+      list.append(ComdDomain.Message(role: role, parts: parts))
     }
     guard list.last?.role == .user else {
       throw ChatProblem("messages: the last message must be a user message")

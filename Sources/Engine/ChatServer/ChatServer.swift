@@ -1,12 +1,12 @@
-public import ChatTemplates
+public import ComdChatTemplates
 import Foundation
-import HTTP
-public import Inference
+import ComdHTTP
+public import ComdInference
 
 /// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
 public struct ChatServer: Sendable {
   private let name: String
-  /// Nil for a classifier.
+  /// The engine that generates replies. It is nil for a classifier.
   private let engine: ChatEngine?
   private let preparation: PreparationQueue
   private let task: ServedTask?
@@ -24,14 +24,19 @@ public struct ChatServer: Sendable {
     _ backend: LocalBackend, template: ChatTemplate, name: String, host: String?, port: UInt16,
     task: ServedTask? = nil
   ) throws {
-    (engine, self.name, self.task) = (try ChatEngine(backend, template: template), name, task)
+    engine = try ChatEngine(backend, template: template)
+    self.name = name
+    self.task = task
     server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
     preparation = backend.preparation
   }
 
   /// Serves a classifier, which answers nothing but its task.
   public init(_ task: ServedTask, name: String, host: String?, port: UInt16) {
-    (engine, self.name, self.task, preparation) = (nil, name, task, PreparationQueue())
+    engine = nil
+    self.name = name
+    self.task = task
+    preparation = PreparationQueue()
     server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
   }
 

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// A JSON object of a request. It records which members are read, so that none is ignored.
 ///

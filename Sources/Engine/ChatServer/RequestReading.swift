@@ -1,7 +1,7 @@
-import Formats
+import ComdFormats
 import Foundation
-import JSON
-import Schemas
+import ComdJSON
+import ComdSchemas
 
 // The members of a request. `RequestObject` rejects every member that is not named here.
 

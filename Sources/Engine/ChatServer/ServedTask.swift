@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The task of a served student. A request that is one image, alone or with the task's prompt, gets
 /// the answer that `comd predict` would write; any other request is ordinary chat.
@@ -15,8 +15,10 @@ public struct ServedTask: Sendable {
     ///   - fallback: why the teacher did not answer, although it was needed.
     public init(_ result: GenerationResult, confidence: Double?, source: String, fallback: String?)
     {
-      (self.result, self.confidence) = (result, confidence)
-      (self.source, self.fallback) = (source, fallback)
+      self.result = result
+      self.confidence = confidence
+      self.source = source
+      self.fallback = fallback
     }
   }
 
@@ -31,7 +33,9 @@ public struct ServedTask: Sendable {
   public init(
     prompt: String, isStrict: Bool, answer: @escaping @Sendable ([UInt8]) async throws -> Reply
   ) {
-    (self.prompt, self.isStrict, self.answer) = (prompt, isStrict, answer)
+    self.prompt = prompt
+    self.isStrict = isStrict
+    self.answer = answer
   }
 
   /// Nil for ordinary chat.

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 extension ChatTemplate {
   /// A prompt whose answer already starts with `prefix`, such as `Answer:`.

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// A model family's chat template: the text and special tokens around the system prompt, the user
 /// messages and the assistant messages.
@@ -6,7 +6,7 @@ public import Domain
 /// `P` of eq. 2 is the system prompt; `<STOP>` is `stop`. User and model text becomes `.text` and
 /// is never parsed for special tokens; only the template itself adds `.special`.
 ///
-/// - Source: Li et al. 2024, eq. 2 and 3, figure 3.
+/// - Source: Li et al. 2023, eq. 2 and 3, figure 3.
 public struct ChatTemplate: Hashable, Codable, Sendable {
   /// The name used in the settings.
   public let name: String
@@ -19,7 +19,7 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
   var system: Frame?
   /// Used when the system prompt is empty: the model's default system prompt, if it has one.
   var withoutSystem: [PromptPart] = []
-  /// Before each user message.
+  /// The parts that precede each user message.
   let question: [PromptPart]
   /// Follows `question` if the first user message does not begin with an image.
   var textLead: [PromptPart] = []

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 extension ChatTemplate {
   /// All templates, in the order in which error messages list them.
@@ -21,7 +21,7 @@ extension ChatTemplate {
     questionEnd: [.text(" ASSISTANT:")], answerLead: " ", answerTail: "",
     nextTurn: [])
 
-  /// As `vicuna_v1`, but with `<STOP>` after each instruction, too, as in the paper's figure 3.
+  /// This is `vicuna_v1` with `<STOP>` after each instruction, too, as in the paper's figure 3.
   public static let vicunaV1Stop = ChatTemplate(
     name: "vicuna_v1_stop", stop: "</s>", opening: [.special("<s>")],
     system: Frame(before: [], after: [.text(" ")]), question: [.text("USER: ")],

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The Jinja chat template that came with a model, and the tokens that rendering it needs.
 public struct OwnTemplate {
@@ -23,8 +23,8 @@ public struct OwnTemplate {
 
   /// The `ChatTemplate` that produces the same tokens; nil if the model has no usable template.
   ///
-  /// - Throws: an error of Jinja, or `TemplateProbe.Mismatch`.
-  public func probed() throws -> ChatTemplate? {
+  /// - Throws: an error of Jinja, or `TemplateExtractor.Mismatch`.
+  public func extracted() throws -> ChatTemplate? {
     guard let source else { return nil }
     let template = try JinjaTemplate(source)
     let showsImages = showsImages(template)
@@ -32,11 +32,11 @@ public struct OwnTemplate {
     let takesText =
       (try? render(template, [("user", "Who?")], asParts: false))?.contains("Who?") == true
     do {
-      return try TemplateProbe(
+      return try TemplateExtractor(
         showsImages: showsImages,
         render: { try render(template, $0, asParts: showsImages || !takesText) }, split: split
       ).template()
-    } catch TemplateProbe.Mismatch.noStop where mayLackStopToken {
+    } catch TemplateExtractor.Mismatch.noStop where mayLackStopToken {
       return nil
     } catch {
       if let builtIn = builtInTemplate(exportedAs: source) { return builtIn }
@@ -44,7 +44,7 @@ public struct OwnTemplate {
     }
   }
 
-  /// The probe cannot tell the turns of `plain` apart, so a student that was fine-tuned with a
+  /// Extraction cannot tell the turns of `plain` apart, so a student that was fine-tuned with a
   /// built-in template is recognized by its source. The first two lines depend on the run.
   private func builtInTemplate(exportedAs source: String) -> ChatTemplate? {
     func rules(_ source: String) -> [Substring] {
@@ -69,16 +69,16 @@ public struct OwnTemplate {
 
   /// False for the template of a language model to which a vision tower was added.
   private func showsImages(_ template: JinjaTemplate) -> Bool {
-    let counts = [TemplateProbe.image, ""].map { image in
+    let counts = [TemplateExtractor.image, ""].map { image in
       try? render(template, [("user", image + "Who?")], asParts: true).count {
-        String($0) == TemplateProbe.image
+        String($0) == TemplateExtractor.image
       }
     }
     return counts == [1, 0]
   }
 
   private func render(
-    _ template: JinjaTemplate, _ messages: [TemplateProbe.Message], asParts: Bool
+    _ template: JinjaTemplate, _ messages: [TemplateExtractor.Message], asParts: Bool
   ) throws -> String {
     var variables: [String: JinjaValue] = [
       "messages": .list(
@@ -90,9 +90,9 @@ public struct OwnTemplate {
     ]
     for (name, token) in tokenVariables { variables[name] = .string(token) }
     var text = try template.render(variables)
-    guard text.utf8.count <= 1 << 16 else { throw TemplateProbe.Mismatch.irregular }
+    guard text.utf8.count <= 1 << 16 else { throw TemplateExtractor.Mismatch.irregular }
     if asParts, let placeholder {
-      text.replace(placeholder, with: textAroundImage + TemplateProbe.image + textAroundImage)
+      text.replace(placeholder, with: textAroundImage + TemplateExtractor.image + textAroundImage)
     }
     // Some templates emit the BOS token; others leave it to the tokenizer.
     return text.hasPrefix(prefix) ? text : prefix + text
@@ -100,7 +100,7 @@ public struct OwnTemplate {
 
   private func parts(_ content: String) -> JinjaValue {
     .list(
-      TemplateProbe.parts(of: content).map { part in
+      TemplateExtractor.parts(of: content).map { part in
         switch part {
         case .text(let text): .mapping(["type": .string("text"), "text": .string(text)])
         case .image: .mapping(["type": .string("image")])

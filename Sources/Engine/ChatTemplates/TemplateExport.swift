@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Exports Jinja chat templates, so that other programs prompt a student in its fine-tuning format.
 

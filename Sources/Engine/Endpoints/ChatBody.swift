@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Foundation
 
 extension Message<String> {
@@ -19,17 +19,17 @@ extension Message<String> {
 
 /// How scores and logprobs are requested, depending on the features that the server supports.
 enum ScoreRequest: Int, Comparable {
-  /// With top logprobs, from which expected scores are computed.
+  /// The request asks for top logprobs, from which expected scores are computed.
   case probabilities
-  /// With a JSON schema and logprobs. This forces scores from a model that would otherwise write a
-  /// preamble, or no scores at all.
+  /// The request has a JSON schema and asks for logprobs. The schema forces scores from a model
+  /// that would otherwise write a preamble, or no scores at all.
   case schemaAndProbabilities
   case schema
-  /// For a task at a server that has logprobs, but no `response_format`.
+  /// This is for a task at a server that has logprobs, but no `response_format`.
   case probabilitiesWithoutSchema
   case plain
 
-  /// What is tried first.
+  /// The form of request that is tried first for a format of reply.
   init(first form: ReplyForm) {
     self = form.responseSchema == nil ? .probabilities : .schemaAndProbabilities
   }
@@ -39,7 +39,8 @@ enum ScoreRequest: Int, Comparable {
 
   static func < (a: ScoreRequest, b: ScoreRequest) -> Bool { a.rawValue < b.rawValue }
 
-  /// Names it among a server's refusals. A server may refuse one schema, and take another.
+  /// The key under which a server's refusal of this request is stored. It includes the schema,
+  /// because a server may refuse one schema and take another.
   func name(for form: ReplyForm) -> String {
     "\(self) " + (form == .text ? "text" : form.responseSchema ?? "scores")
   }
@@ -59,23 +60,25 @@ enum ScoreRequest: Int, Comparable {
 struct RequestParameters: Equatable {
   private var refused: Set<String>
   private var accepted: Set<String> = []
-  /// Those that a server may refuse.
+  /// The parameters that a server may refuse.
   static let names = ["max_tokens", "top_p", "seed", "temperature"]
 
   init(refused: Set<String> = []) { self.refused = refused }
 
-  /// How requests change without one of them.
+  /// Tells the user how requests change once a parameter has been refused.
   static func change(without name: String) -> String {
     name == "max_tokens" ? "with `max_completion_tokens`" : "without `\(name)`"
   }
 
-  /// Those that change the result of this request, unless the server has refused them.
+  /// The parameters that change the result of this request, without those that the server has
+  /// refused.
   func members(for sampling: Sampling) -> [String: Any] {
     let limit = refused.contains("max_tokens") ? "max_completion_tokens" : "max_tokens"
     var members: [String: Any] = [limit: sampling.maxTokens, "temperature": sampling.temperature]
     if sampling.temperature > 0 {
       // Several servers accept only 31-bit seeds.
-      (members["top_p"], members["seed"]) = (sampling.topP, Int(sampling.seed & 0x7fff_ffff))
+      members["top_p"] = sampling.topP
+      members["seed"] = Int(sampling.seed & 0x7fff_ffff)
     }
     return members.filter { !refused.contains($0.key) }
   }
@@ -91,9 +94,10 @@ struct RequestParameters: Equatable {
     let words = Set(message.split { !$0.isLetter && $0 != "-" })
     // Without a token limit that the server knows, an answer could cost any amount.
     let isUnknown = message.contains(/maxcompletiontokens|support|unknown|unrecognized|permitted/)
-    let name = Self.names.dropFirst(isUnknown ? 0 : 1).first {
-      sent.contains($0) && !accepted.contains($0)
-        && words.contains($0.replacing("_", with: "")[...])
+    let refusable = isUnknown ? Self.names : Self.names.filter { $0 != "max_tokens" }
+    let name = refusable.first { name in
+      let isNamed = words.contains(name.replacing("_", with: "")[...])
+      return isNamed && sent.contains(name) && !accepted.contains(name)
     }
     if let name { refused.insert(name) }
     return name
@@ -103,7 +107,7 @@ struct RequestParameters: Equatable {
 /// The body of `POST /chat/completions`.
 struct ChatBody {
   var json: Data
-  /// Nil if there is no limit.
+  /// The token limit in the body, or nil if it has none.
   var maxTokens: Int?
   /// The sampling parameters that comd has chosen, and not `extra_body`.
   var parameters: Set<String>
@@ -131,11 +135,14 @@ func chatBody(
   var body = parameters.members(for: sampling)
   if options["max_completion_tokens"] is Int { body["max_tokens"] = nil }
   let chosen = Set(body.keys).subtracting(options.keys)
-  (body["model"], body["stream"]) = (endpoint.model, false)
+  body["model"] = endpoint.model
+  body["stream"] = false
   body["messages"] = try messages.map { try $0.message.mapImages(image).json }
-  if scores.hasProbabilities, options["logprobs"].map({ $0 as? Bool == true }) ?? true {
+  let allowsLogprobs = options["logprobs"] == nil || options["logprobs"] as? Bool == true
+  if scores.hasProbabilities, allowsLogprobs {
     // Free text needs no alternatives, but llama.cpp returns 20 by default and no logprobs for 0.
-    (body["logprobs"], body["top_logprobs"]) = (true, request.form.allowedCount == 0 ? 1 : 20)
+    body["logprobs"] = true
+    body["top_logprobs"] = request.form.allowedCount == 0 ? 1 : 20
   }
   if case .scores = request.form, scores.hasSchema { body["response_format"] = scoresFormat }
   let schema = scores.hasSchema ? request.form.responseSchema : nil
@@ -158,7 +165,7 @@ func chatBody(
 /// Stands for a task's schema while the body is serialized, which would sort its properties.
 private let schemaMark = "SCHEMA"
 
-/// Two integer scores, with the keys that `parseJudgement` expects.
+/// Two integer scores, with the keys that `parseJudgment` expects.
 private var scoresFormat: [String: Any] {
   let score: [String: Any] = [
     "type": "integer", "minimum": scoreScale.lowerBound, "maximum": scoreScale.upperBound,

@@ -1,5 +1,5 @@
-public import Domain
-import Executors
+public import ComdDomain
+import ComdExecutors
 
 extension ChatClient: Backend {
   /// How often a reply that is incomplete, or is not of its task's format, is requested again.
@@ -34,9 +34,11 @@ extension ChatClient: Backend {
     return Reply(try await outcome(of: reply, to: request, images))
   }
 
-  /// Nil for a valid answer. A choice is valid whatever it says.
+  /// Says why a reply is not a valid answer, or returns nil if it is one. A choice is valid
+  /// whatever it says.
   private func problem(with result: GenerationResult, in form: ReplyForm) -> String? {
-    let (text, isValid) = (result.text, form.canonical(result.text) != nil)
+    let text = result.text
+    let isValid = form.canonical(result.text) != nil
     let refuses = isRefusal(text) && !(isValid && form.responseSchema != nil)
     if isValid, !refuses, !trimmed(text).isEmpty { return nil }
     return "\(address): the reply \(String(text.prefix(100)).debugDescription) is "
@@ -84,7 +86,7 @@ extension ChatClient: Backend {
       {
         return
       }
-    } else if isRejection, options.hasAnswered, await answersProbe() {
+    } else if isRejection, options.hasAnswered, await passesCheck() {
       return streak.succeeded()
     }
     throw stop("\(count) requests in a row got no valid answer: \(reason)")
@@ -98,11 +100,11 @@ extension ChatClient: Backend {
   public func check(
     showing shown: InputImage? = nil, within limit: Duration = .seconds(900)
   ) async -> ChatReply {
-    // If it must not be sent, the next request fails for the same reason.
-    (try? await probe(shown, within: limit)) ?? .busy("the probe was not sent", retryAfter: nil)
+    // If the check must not be sent, the next request fails for the same reason.
+    (try? await sendCheck(shown, within: limit)) ?? .busy("the check was not sent", retryAfter: nil)
   }
 
-  func probe(_ shown: InputImage? = nil, within limit: Duration = .seconds(900))
+  func sendCheck(_ shown: InputImage? = nil, within limit: Duration = .seconds(900))
     async throws -> ChatReply
   {
     let images = shown.map { [$0] } ?? []
@@ -110,7 +112,7 @@ extension ChatClient: Backend {
       model: Digest(words: (0, 0, 0, 0)),
       prompt: Prompt([.special("user")] + images.map { .image($0.digest) } + [.text("Hello")]),
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-    let reply = try await send(question, images, .plain, within: limit, isProbe: true)
+    let reply = try await send(question, images, .plain, within: limit, isCheck: true)
     // Some models need more than one token.
     if case .refused(let reason, _) = reply, reason.contains(/max_\w*tokens.*(16|minimum|least)/) {
       return .unusable(reason, TokenUsage(requests: 1))
@@ -118,7 +120,7 @@ extension ChatClient: Backend {
     return reply
   }
 
-  func answersProbe() async -> Bool {
+  func passesCheck() async -> Bool {
     switch await check() {
     case .answer, .unusable: return true
     case .refused, .incomplete, .busy, .trouble, .away, .denied: return false
@@ -134,19 +136,19 @@ extension ChatClient: Backend {
   /// Until the first valid answer, requests go one by one, so that a refused parameter is learned
   /// from one of them. Only a slow one lets another begin.
   private func takeTurn() async throws -> Task<Void, any Error>? {
-    // Each passes the signal on.
-    defer { if streak.hasSucceeded || failure != nil || Task.isCancelled { turn.raise() } }
+    // Once requests need no turn any more, each one wakes the next one that is waiting.
+    defer { if streak.hasSucceeded || failure != nil || Task.isCancelled { turnIsFree.raise() } }
     while options.stopsEarly, !streak.hasSucceeded, failure == nil {
       try Task.checkCancellation()
-      guard turns.taken >= turns.allowed else {
-        turns.taken += 1
+      guard turnsTaken >= turnsAllowed else {
+        turnsTaken += 1
         return Task {
           try await Task.sleep(for: .seconds(2))
-          turns.allowed = min(4, turns.allowed + 1)
-          turn.raise()
+          turnsAllowed = min(4, turnsAllowed + 1)
+          turnIsFree.raise()
         }
       }
-      await turn.wait()
+      await turnIsFree.wait()
     }
     return nil
   }
@@ -154,13 +156,13 @@ extension ChatClient: Backend {
   private func endTurn(_ timer: Task<Void, any Error>?) {
     guard let timer else { return }
     timer.cancel()
-    turns.taken -= 1
-    turn.raise()
+    turnsTaken -= 1
+    turnIsFree.raise()
   }
 
   var skipsRetries: Bool { options.stopsEarly && streak.skipsRetries }
 
-  /// Says something once.
+  /// Passes a notice to the user, unless it has been passed before or there have been 16 others.
   func notify(_ notice: String) {
     if notices.count < 16, notices.insert(notice).inserted { options.onNotice(notice) }
   }

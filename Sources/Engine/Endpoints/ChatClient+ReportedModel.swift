@@ -1,5 +1,5 @@
 import Foundation
-import HTTPClient
+import ComdHTTPClient
 
 extension ChatClient {
   /// Compares the member `model` of a reply with that of earlier replies.
@@ -27,7 +27,7 @@ extension ChatClient {
 private func reportedModel(in body: Data) -> String? {
   struct Reply: Decodable { var model: String }
   let decoder = JSONDecoder()
-  // As in `readAnswer`: some servers write `-Infinity`, and the parser crashes on invalid UTF-8.
+  // Some servers write `-Infinity`, and the parser crashes on invalid UTF-8.
   decoder.allowsJSON5 = true
   let text = String(decoding: body, as: UTF8.self)
   guard let reply = try? decoder.decode(Reply.self, from: Data(text.utf8)), !reply.model.isEmpty

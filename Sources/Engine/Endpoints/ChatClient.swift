@@ -1,15 +1,15 @@
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 import Foundation
-import HTTPClient
-import Locations
-import Locks
+import ComdHTTPClient
+import ComdLocations
+import ComdLocks
 
 /// A client for one model at an OpenAI-compatible endpoint. It adapts its concurrency to the
 /// server's capacity, and retries each request until it succeeds or fails permanently.
 ///
-/// When a request fails, a cheap probe request shows whether the server or the request is at fault.
-/// During an outage, all requests wait.
+/// When a request fails, a *check*, which is a request for one token, shows whether the server or
+/// the request is at fault. During an outage, all requests wait.
 public actor ChatClient {
   private let endpoint: ChatEndpoint
   var options: Options
@@ -20,24 +20,27 @@ public actor ChatClient {
   var failure: EndpointFailing?
   /// The latest request that got a valid answer. It is sent again before the client gives up.
   var lastAnswered: (GenerationRequest, [InputImage])?
-  var turns = (taken: 0, allowed: 1)
-  nonisolated let turn = Signal()
+  /// Until the first valid answer: how many requests are under way, and how many may be.
+  var turnsTaken = 0
+  var turnsAllowed = 1
+  nonisolated let turnIsFree = Signal()
   var notices: Set<String> = []
   private let start = ContinuousClock.now
   private var limit: ConcurrencyLimit
-  /// Slow start after an outage: one request at first, then two for each response.
-  private var returningLimit = Int.max
+  /// The limit on requests during the slow start after an outage, and otherwise nil. It begins at
+  /// one request, and grows by one with each response.
+  private var slowStartLimit: Int?
   private var inFlight = 0
   /// Raised when a request may be sent.
-  private nonisolated let room = Signal()
+  private nonisolated let slotIsFree = Signal()
   /// No request is sent before this time.
   private var pausedUntil = Moment.zero
   /// The number of requests that the server has completed, and the time of the last one.
   public private(set) var answers = 0
   private var servedAt: Moment?
   private var patience = RequestPatience()
-  /// Slow requests that have been hedged (sent a second time).
-  private var sentAgain = 0
+  /// The number of slow requests that are hedged (sent a second time) at present.
+  private var hedgedCount = 0
   /// How scores are requested from this server, after any fallbacks that proved necessary.
   private var scores = ScoreRequest.probabilities
   /// Whether the server has answered a task in the form of `scores`, so that a refusal is about
@@ -57,7 +60,8 @@ public actor ChatClient {
   private var busy: (since: Moment, reason: String)?
 
   public init(_ endpoint: ChatEndpoint, _ options: Options = Options()) {
-    (self.endpoint, self.options) = (endpoint, options)
+    self.endpoint = endpoint
+    self.options = options
     imageURLs = ImageURLs(side: endpoint.imageSide, mapping: endpoint.pixelMapping)
     limit = ConcurrencyLimit(first: min(8, options.requestsMax), most: options.requestsMax)
     parameters = RequestParameters(refused: options.refused)
@@ -72,7 +76,12 @@ public actor ChatClient {
 
   /// Why the endpoint is not responding; nil while it is healthy.
   public var trouble: String? {
-    if let outage { return "\(outage); retrying" }
+    troubleCause.map { outage == nil ? $0 : "\($0); retrying" }
+  }
+
+  /// The same as `trouble`, without the remark that the client is retrying.
+  var troubleCause: String? {
+    if let outage { return outage }
     if let busy, now - busy.since >= Self.silenceMax {
       return "no request was accepted for \(minutes(now - busy.since)): \(busy.reason)"
     }
@@ -91,31 +100,35 @@ public actor ChatClient {
   /// The current concurrency limit.
   public var capacity: Int { limit.value }
 
-  /// The maximum backoff between probes during an outage.
+  /// The maximum backoff between checks during an outage.
   private static let pauseMax = Duration.seconds(60)
 
-  /// Like `answer`, but does not check the reply's format.
+  /// Sends a request with retries like `answer`, but does not check the reply's format.
   func anyAnswer(_ request: GenerationRequest, _ images: [InputImage]) async throws -> ChatReply {
     var failures = RequestFailures()
     var refusals = RequestRefusals()
-    let (isText, isTask) = (request.form == .text, request.form.responseSchema != nil)
+    let isText = request.form == .text
+    let isTask = request.form.responseSchema != nil
     var scores = ScoreRequest(first: request.form)
-    var (lastError, refused) = (String?.none, [ScoreRequest]())
+    var lastError = String?.none
+    var refused = [ScoreRequest]()
     while !options.refused.isEmpty, options.refused.contains(scores.name(for: request.form)),
       let simpler = scores.simpler(for: request.form)
     {
-      (scores, lastError) = (simpler, "it has refused that before")
+      scores = simpler
+      lastError = "it has refused that before"
     }
     while true {
-      try await takeRoom()
-      if let reason = failures.verdict(outages: outages) {
-        leave()
+      try await acquireSlot()
+      if let reason = failures.reasonToGiveUp(outages: outages) {
+        releaseSlot()
         return .refused(reason)
       }
       // Other requests may have discovered the server's capabilities in the meantime.
+      let asksForLogprobs = acceptsLogprobs ?? !failures.isLastAttempt
       if !isText {
         scores = max(scores, self.scores)
-      } else if !(acceptsLogprobs ?? !failures.isLastAttempt) {
+      } else if !asksForLogprobs {
         // Some servers fail on logprobs instead of rejecting them.
         scores = .plain
       }
@@ -125,8 +138,9 @@ public actor ChatClient {
       case .answer(let result, _):
         served()
         patience.answered(after: now - sent)
-        let isNew = isText ? acceptsLogprobs == nil && scores == .plain : scores > self.scores
-        if isNew, let lastError, scores != ScoreRequest(first: request.form) {
+        let isNewFallback =
+          isText ? acceptsLogprobs == nil && scores == .plain : scores > self.scores
+        if isNewFallback, let lastError, scores != ScoreRequest(first: request.form) {
           let dropped = scores.hasProbabilities ? "`response_format`" : "logprobs"
           notify("the endpoint is asked without \(dropped) from now on: \(lastError)")
           for format in refused { options.onRefusal(format.name(for: request.form)) }
@@ -145,13 +159,15 @@ public actor ChatClient {
         return reply
       case .refused(let reason, _):
         served()
-        let isAccepted =
-          isText ? acceptsLogprobs == true : isTask && acceptsTask && scores >= self.scores
+        // If the server has taken this form of request before, a simpler one would not help.
+        let isTaskAccepted = isTask && acceptsTask && scores >= self.scores
+        let isAccepted = isText ? acceptsLogprobs == true : isTaskAccepted
         guard let simpler = scores.simpler(for: request.form), !isAccepted, !skipsRetries else {
           return reply
         }
         refused.append(scores)
-        (scores, lastError) = (simpler, reason)
+        scores = simpler
+        lastError = reason
       case .unusable, .incomplete:
         served()
         return reply
@@ -180,7 +196,7 @@ public actor ChatClient {
 
   private func isAnsweringOthers() async -> Bool {
     if let servedAt, now - servedAt < .seconds(30) { return true }
-    return await answersProbe()
+    return await passesCheck()
   }
 
   private var now: Moment { Moment(sinceStart: ContinuousClock.now - start) }
@@ -193,17 +209,19 @@ public actor ChatClient {
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, isFirst: Bool
   ) async throws -> ChatReply {
     let maxTokens = request.sampling.maxTokens
-    // Nil while the request waits for its images or the ledger, which a second one would, too.
+    // This stays nil while the request waits for its images or the ledger, as a second one would,
+    // too.
     let sent = Mutex<Moment?>(nil)
     let answersBefore = answers
-    var (waiting, isHedged) = (1, false)
+    var unanswered = 1
+    var isHedged = false
     defer {
-      if isHedged { sentAgain -= 1 }
-      leave()
+      if isHedged { hedgedCount -= 1 }
+      releaseSlot()
       heardAt = now
     }
     return try await withThrowingTaskGroup(of: ChatReply?.self) { group in
-      let limit = RequestPatience.most(maxTokens: maxTokens)
+      let limit = RequestPatience.hardTimeout(maxTokens: maxTokens)
       func lookLater() {
         group.addTask {
           try? await Task.sleep(for: .seconds(1))
@@ -222,44 +240,45 @@ public actor ChatClient {
           // Only the request may throw for a cancellation: its reply may be paid for already.
           if Task.isCancelled { continue }
           let time = sent.withLock { $0 }.map { now - $0 } ?? .zero
-          if isFirst, !isHedged, let late = patience.second, time >= late,
-            sentAgain < Self.sentAgainMax
-          {
-            (sentAgain, waiting, isHedged) = (sentAgain + 1, waiting + 1, true)
+          let mayHedge = isFirst && !isHedged && hedgedCount < Self.hedgedMax
+          let othersHaveAnswered = answers > answersBefore
+          let timeoutAlone = options.patienceAlone ?? patience.timeoutAlone(maxTokens: maxTokens)
+          if mayHedge, let delay = patience.hedgeDelay, time >= delay {
+            hedgedCount += 1
+            unanswered += 1
+            isHedged = true
             group.addTask {
               (try? await self.send(request, images, scores, within: limit)) ?? .away("not sent")
             }
-          } else if let last = patience.last(maxTokens: maxTokens), time >= last,
-            answers > answersBefore
+          } else if othersHaveAnswered, let timeout = patience.timeout(maxTokens: maxTokens),
+            time >= timeout
           {
             let reason = "no reply within \(time.components.seconds) s, unlike other requests"
             // Only a few requests are hedged (sent twice) at a time.
             return isHedged ? .incomplete(reason, .unreported).from(address) : .trouble(reason)
-          } else if time >= options.patienceAlone ?? patience.alone(maxTokens: maxTokens),
-            inFlight <= Self.sentAgainMax
-          {
+          } else if time >= timeoutAlone, inFlight <= Self.hedgedMax {
             // With more requests in flight, it may be waiting in the server's queue.
             return .trouble("\(address): no reply within \(time.components.seconds) s")
           }
           lookLater()
           continue
         }
-        waiting -= 1
+        unanswered -= 1
         switch reply {
         case .answer, .refused, .unusable, .incomplete: return reply
-        case .busy, .trouble, .away, .denied: if waiting == 0 { return reply }
+        case .busy, .trouble, .away, .denied: if unanswered == 0 { return reply }
         }
       }
       throw CancellationError()
     }
   }
   /// More hedged requests would only add load to a server that is slow for another reason.
-  private static let sentAgainMax = 4
+  private static let hedgedMax = 4
 
   /// Sends a request, and again without each sampling parameter that the server refuses.
   func send(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest,
-    within limit: Duration, isProbe: Bool = false, onSend: @Sendable (Moment) -> Void = { _ in }
+    within limit: Duration, isCheck: Bool = false, onSend: @Sendable (Moment) -> Void = { _ in }
   ) async throws -> ChatReply {
     while true {
       let body: ChatBody
@@ -282,7 +301,7 @@ public actor ChatClient {
         reply = await read(failure).from(address)
       }
       let wasSlow = patience.shortest.map { now - sent >= $0 } ?? false
-      usage = reply.usage(wasSlow: wasSlow, isProbe: isProbe)
+      usage = reply.usage(wasSlow: wasSlow, isCheck: isCheck)
       streak.requests += usage.requests
       if let received { try requireSameModel(in: received) }
       if case .answer = reply { parameters.accept(body.parameters) }
@@ -312,15 +331,15 @@ public actor ChatClient {
   // MARK: Rate limiting
 
   /// Waits until one more request may be sent.
-  private func takeRoom() async throws {
+  private func acquireSlot() async throws {
     while true {
       if Task.isCancelled || failure != nil {
         // Another request may be waiting for the signal that this one has got.
-        room.raise()
+        slotIsFree.raise()
         throw failure as (any Error)? ?? CancellationError()
       }
       if isDoubted {
-        if isBeingChecked { await room.wait() } else { try await waitForAnswer() }
+        if isBeingChecked { await slotIsFree.wait() } else { try await waitForAnswer() }
         continue
       }
       let pause = pausedUntil - now
@@ -328,42 +347,44 @@ public actor ChatClient {
         try await Task.sleep(for: pause)
         continue
       }
-      if inFlight < min(limit.value, returningLimit) {
+      if inFlight < min(limit.value, slowStartLimit ?? limit.value) {
         if inFlight == 0 { heardAt = now }
         inFlight += 1
-        if inFlight < limit.value { room.raise() }
+        if inFlight < limit.value { slotIsFree.raise() }
         return
       }
-      await room.wait()
+      await slotIsFree.wait()
     }
   }
 
-  private func leave() {
+  private func releaseSlot() {
     inFlight -= 1
-    room.raise()
+    slotIsFree.raise()
   }
 
-  /// Sends cheap probe requests until one succeeds.
+  /// Sends checks until one succeeds.
   private func waitForAnswer() async throws {
     isBeingChecked = true
     defer {
       isBeingChecked = false
-      room.raise()
+      slotIsFree.raise()
     }
     var pause = Duration.seconds(1)
     var errors = 0
     while isDoubted {
-      let reply = try await probe()
+      let reply = try await sendCheck()
       switch reply {
       case .answer, .refused, .unusable, .incomplete, .busy:
-        (isDoubted, outage) = (false, nil)
+        isDoubted = false
+        outage = nil
         return
       case .trouble(let reason), .away(let reason), .denied(let reason):
         if outage == nil { outages += 1 }
         // An endpoint that has never answered is waited for only if it may still be starting.
         if case .denied = reply { errors += 10 } else if case .trouble = reply { errors += 1 }
         if options.stopsEarly, answers == 0, errors >= 10 { throw stop(reason) }
-        (outage, returningLimit) = (reason, 1)
+        outage = reason
+        slowStartLimit = 1
       }
       try await Task.sleep(for: pause)
       pause = min(pause * 2, Self.pauseMax)
@@ -374,8 +395,10 @@ public actor ChatClient {
     answers += 1
     servedAt = now
     limit.answered(at: now)
-    (isDoubted, outage, busy) = (false, nil, nil)
-    if returningLimit < limit.value { returningLimit += 1 } else { returningLimit = .max }
+    isDoubted = false
+    outage = nil
+    busy = nil
+    if let current = slowStartLimit { slowStartLimit = current < limit.value ? current + 1 : nil }
   }
 
   /// Requests that were sent before a pause began do not make it longer.

@@ -1,11 +1,12 @@
-public import Formats
+public import ComdFormats
 import Foundation
-import HTTPClient
-import Locations
+import ComdHTTPClient
+import ComdLocations
 
 /// A model served by an OpenAI-compatible endpoint.
 public struct ChatEndpoint: Hashable, Sendable {
-  /// Like `http://gpu-box:8000/v1/chat/completions`. It may contain secrets; see `RedactedURL`.
+  /// The URL of the route, such as `http://gpu-box:8000/v1/chat/completions`. It may contain
+  /// secrets, so messages show it through `RedactedURL`.
   public var url: String
   /// The served model name.
   public var model: String
@@ -42,13 +43,17 @@ extension ChatClient {
   /// Returns when the endpoint is found to be away. `answer` itself waits for as long as it takes,
   /// so a caller that cannot wait races the two.
   public func outage() async throws -> EndpointAway {
-    // After an outage, the probe that shows whether it is over needs time.
+    // After an outage, the check that shows whether it is over needs time.
     if trouble != nil { try await Task.sleep(for: .seconds(5)) }
-    var (seen, since) = (answers, ContinuousClock.now)
+    var seen = answers
+    var since = ContinuousClock.now
     while true {
       if let failure { throw failure }
-      if let trouble { return EndpointAway(trouble.replacing("; retrying", with: "")) }
-      if answers != seen { (seen, since) = (answers, .now) }
+      if let troubleCause { return EndpointAway(troubleCause) }
+      if answers != seen {
+        seen = answers
+        since = .now
+      }
       if .now - since > .seconds(60) {
         return EndpointAway("\(address) has not responded for a minute")
       }
@@ -80,7 +85,7 @@ extension ChatClient {
     public var onReportedModel: @Sendable (String) -> Void = { _ in }
     /// Receives, once each, what the user should know about the endpoint.
     public var onNotice: @Sendable (String) -> Void = { _ in }
-    /// In place of `RequestPatience.alone`, which a test cannot wait for.
+    /// Replaces `RequestPatience.timeoutAlone`, which a test cannot wait for.
     var patienceAlone: Duration?
 
     public init() {}
@@ -97,10 +102,10 @@ extension ChatClient {
     case .cut, .late: return .trouble("incomplete response: \(failure)")
     case .unreadable where answers > 0: return .trouble("invalid response: \(failure)")
     // The endpoint worked before, so this is transient: a DNS failure or a dropped connection.
-    case .wrong where answers > 0 && !failure.isDistrust: return .away("no connection: \(failure)")
-    case .wrong, .unreadable:
-      let remedy = "; set SSL_CERT_FILE to the certificate of a CA that you trust"
-      return .denied("\(failure)" + (failure.isDistrust ? remedy : ""))
+    case .wrong where answers > 0: return .away("no connection: \(failure)")
+    case .wrong, .unreadable: return .denied("\(failure)")
+    case .untrustedCertificate:
+      return .denied("\(failure); set SSL_CERT_FILE to the certificate of a CA that you trust")
     }
   }
 
@@ -110,7 +115,7 @@ extension ChatClient {
       _ = try await post("https" + address.dropFirst(4), key: nil, Data(), within: .seconds(2))
       return true
     } catch {
-      return (error as? HTTPFailure)?.isDistrust == true
+      return (error as? HTTPFailure)?.kind == .untrustedCertificate
     }
   }
 }

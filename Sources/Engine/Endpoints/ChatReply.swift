@@ -1,5 +1,5 @@
-import HTTPClient
-public import Domain
+import ComdHTTPClient
+public import ComdDomain
 import Foundation
 
 /// The outcome of one request. Each error reason begins with the request's URL.
@@ -22,17 +22,17 @@ public enum ChatReply: Hashable, Sendable {
   case denied(String)
 
   /// What counts toward the limits. A request that was rate-limited or not delivered does not, and
-  /// neither do the probes of an outage.
+  /// neither do the checks during an outage.
   ///
   /// - Parameter wasSlow: a request that failed on the server may still have been computed.
-  func usage(wasSlow: Bool, isProbe: Bool) -> TokenUsage {
+  func usage(wasSlow: Bool, isCheck: Bool) -> TokenUsage {
     switch self {
     case .answer(_, let usage), .refused(_, let usage), .unusable(_, let usage),
       .incomplete(_, let usage):
       usage
     case .busy, .away: TokenUsage()
-    case .trouble where wasSlow && !isProbe: .unreported
-    case .trouble, .denied: TokenUsage(requests: isProbe ? 0 : 1)
+    case .trouble where wasSlow && !isCheck: .unreported
+    case .trouble, .denied: TokenUsage(requests: isCheck ? 0 : 1)
     }
   }
 
@@ -58,7 +58,8 @@ public enum ChatReply: Hashable, Sendable {
 ///   - asked: the request, whose reply format determines the parsing.
 ///   - maxTokens: the token limit that was sent with the request; nil if there was none.
 func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?) -> ChatReply {
-  let (status, data) = (reply.status, reply.data)
+  let status = reply.status
+  let data = reply.data
   // Users often omit the end of the URL; the response then does not come from the API.
   let remedy =
     reply.address.contains("/v1") ? "" : "; is /v1 missing at the end of `endpoint`?"
@@ -94,10 +95,11 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
   }
 }
 
-/// Seconds, or a date as in `Fri, 31 Dec 1999 23:59:59 GMT`.
+/// Reads the header `Retry-After`, which has seconds, or a date as in `Fri, 31 Dec 1999 23:59:59
+/// GMT`.
 func readRetryAfter(_ text: String) -> Duration? {
   if let seconds = Double(text), seconds >= 0 { return .seconds(min(seconds, 3600)) }
-  // Not `DateFormatter`, which leaks memory on some invalid dates.
+  // `DateFormatter` is avoided because it leaks memory on some invalid dates.
   let format = Date.ParseStrategy(
     format: """
       \(weekday: .abbreviated), \(day: .twoDigits) \(month: .abbreviated) \(year: .defaultDigits) \
@@ -136,18 +138,19 @@ private func readAnswer(
   if choice.message.hasRefused || ending.contains(/filter|safety|refus|recit|block|prohib|sensit/) {
     return .unusable("the model has refused to answer, or a content filter has", usage)
   }
-  let (written, hidden) = (reply.usage?.written ?? 0, reply.usage?.hidden ?? 0)
+  let written = reply.usage?.written ?? 0
+  let hidden = reply.usage?.hidden ?? 0
   // Some servers always report `stop`.
-  let isTruncated = ending.contains(/length|max_/) || written >= maxTokens ?? .max
+  let reachesLimit = maxTokens.map { written >= $0 } ?? false
+  let isTruncated = ending.contains(/length|max_/) || reachesLimit
   guard !choice.hasError, isTruncated || completeEndings.contains(ending) else {
     let shown = String(ending.prefix(40)).debugDescription
     return .incomplete("the answer has broken off, with the finish reason \(shown)", usage)
   }
   let spoken = withoutReasoning(choice.message.text)
   let hasReasoned = choice.message.hasReasoned || hidden > 0 || isTruncated
-  guard let text = spoken, !(trimmed(text).isEmpty && hasReasoned),
-    !(isTruncated && 2 * hidden > usage.replyTokens)
-  else {
+  let isMostlyReasoning = isTruncated && 2 * hidden > usage.replyTokens
+  guard let text = spoken, !(trimmed(text).isEmpty && hasReasoned), !isMostlyReasoning else {
     return .unusable(
       isTruncated ? reasoningUsedAllTokens : "the model returned reasoning but no answer", usage)
   }
@@ -155,7 +158,8 @@ private func readAnswer(
   var result = GenerationResult(
     text: text, tokens: [], stop: isTruncated ? .maxTokens : .stopToken,
     promptTokens: usage.promptTokens)
-  let (tokens, form) = (choice.logprobs?.content ?? [], asked.form)
+  let tokens = choice.logprobs?.content ?? []
+  let form = asked.form
   let temperature = asked.sampling.temperature
   result.text = form.canonical(text) ?? text
   if case .classification(let names, _) = form {
@@ -292,15 +296,18 @@ private struct Completion: Decodable {
       func has(_ key: CodingKeys) -> Bool {
         (try? fields.decodeIfPresent(String.self, forKey: key))?.isEmpty == false
       }
-      (hasReasoned, hasRefused) = (has(.reasoning) || has(.reasoningContent), has(.refusal))
+      hasReasoned = has(.reasoning) || has(.reasoningContent)
+      hasRefused = has(.refusal)
     }
   }
 
   struct Usage: Decodable {
     /// Nil if the server reported no usage, or implausible numbers.
     var tokens: TokenUsage?
-    /// The tokens that count toward the limit, and those of hidden reasoning.
-    var (written, hidden) = (0, 0)
+    /// The tokens that count toward the limit.
+    var written = 0
+    /// The tokens of reasoning that the server does not show.
+    var hidden = 0
 
     enum CodingKeys: String, CodingKey {
       case promptTokens = "prompt_tokens"
@@ -320,7 +327,8 @@ private struct Completion: Decodable {
       // Some servers bill reasoning as output, but include it only in the total.
       let billed = max(reply, (fields.integer(.totalTokens, in: counts) ?? 0) - prompt)
       let details = try? fields.nestedContainer(keyedBy: CodingKeys.self, forKey: .details)
-      (written, hidden) = (reply, details?.integer(.reasoningTokens, in: counts) ?? billed - reply)
+      written = reply
+      hidden = details?.integer(.reasoningTokens, in: counts) ?? billed - reply
       tokens = TokenUsage(requests: 1, promptTokens: prompt, replyTokens: billed)
     }
   }

@@ -1,20 +1,20 @@
-import Domain
+import ComdDomain
 
 /// An adaptive limit on concurrent requests to a server.
 ///
 /// Some servers reject excess requests: the limit then drops to the number that was accepted.
 /// Others queue them silently. The limit is therefore doubled while throughput improves and halved
-/// while throughput does not suffer, and is periodically probed again.
+/// while throughput does not suffer, and these trials are repeated periodically.
 struct ConcurrencyLimit: Sendable {
   private enum Trial { case none, more, fewer }
 
   private(set) var value: Int
   private let most: Int
-  private var before: Int
+  private var previousValue: Int
   private var trial = Trial.more
   private var lastTrial = Trial.more
   /// Outstanding requests that were sent under the previous limit.
-  private var old = 0
+  private var earlierRequests = 0
   private var answers = 0
   private var since: Moment?
   /// Answers per second under the previous limit.
@@ -25,20 +25,20 @@ struct ConcurrencyLimit: Sendable {
   /// Doubling the limit must improve throughput by at least this factor.
   private static let gainMin = 1.1
   /// Halving the limit must keep at least this fraction of the throughput.
-  private static let lossMax = 0.95
+  private static let throughputKeptMin = 0.95
   /// Latencies vary, so throughput is measured over at least this many responses.
   private static let answersMin = 24
 
   init(first: Int = 8, most: Int = 512) {
     value = first
-    before = first
+    previousValue = first
     self.most = most
   }
 
   /// Records a response. Per-request errors count too: the server had capacity for the request.
   mutating func answered(at now: Moment) {
-    if old > 0 {
-      old -= 1
+    if earlierRequests > 0 {
+      earlierRequests -= 1
       return
     }
     guard let since else {
@@ -53,28 +53,33 @@ struct ConcurrencyLimit: Sendable {
       switch trial {
       case .none: true
       case .more: measured >= rate * (isRefusing ? 1 : Self.gainMin)
-      case .fewer: measured >= rate * Self.lossMax
+      case .fewer: measured >= rate * Self.throughputKeptMin
       }
     guard isBetter else {
       trial = .none
-      set(before)
+      set(previousValue)
       return
     }
     rate = measured
     if trial == .none { trial = lastTrial == .more && !isRefusing ? .fewer : .more }
     lastTrial = trial
-    let next = trial == .fewer ? value / 2 : isRefusing ? value + max(1, value / 8) : 2 * value
+    let raised = isRefusing ? value + max(1, value / 8) : 2 * value
+    let next = trial == .fewer ? value / 2 : raised
     set(min(max(next, 1), most))
   }
 
   /// Records that the server rejected a request while it was processing `accepted` others.
   mutating func refused(accepted: Int) {
-    (trial, isRefusing) = (.none, true)
+    trial = .none
+    isRefusing = true
     set(max(1, min(value, accepted)))
   }
 
   private mutating func set(_ new: Int) {
-    (before, old, value) = (value, value, new)
-    (answers, since) = (0, nil)
+    previousValue = value
+    earlierRequests = value
+    value = new
+    answers = 0
+    since = nil
   }
 }

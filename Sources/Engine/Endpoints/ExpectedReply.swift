@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Foundation
 
 /// Estimates the distribution of a constrained reply from an endpoint's logprobs, in the order of

@@ -6,13 +6,16 @@ struct FailureStreak: Sendable {
   private(set) var hasSucceeded = false
   /// Images or instructions in a row that have got no valid answer.
   private(set) var failures = 0
-  /// All requests, with retries and probes.
+  /// The number of all requests, including retries and checks.
   var requests = 0
 
   /// Whether the remaining requests are kept for other images, and not spent on retries.
   var skipsRetries: Bool { !hasSucceeded && requests >= 10 }
 
-  mutating func succeeded() { (hasSucceeded, failures) = (true, 0) }
+  mutating func succeeded() {
+    hasSucceeded = true
+    failures = 0
+  }
 
   /// - Returns: whether to stop.
   mutating func failed() -> Bool {

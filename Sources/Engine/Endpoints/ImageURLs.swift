@@ -1,11 +1,17 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 
 /// Encodes images as data URLs that show a server the pixels that the built-in engine sees, within
 /// the sizes that hosted servers accept. Caches the most recent ones, because several requests
 /// share an image.
 struct ImageURLs {
-  private var known: [(digest: Digest, limits: ExportedImage.Limits, url: String)] = []
+  private struct Encoded {
+    var digest: Digest
+    var limits: ExportedImage.Limits
+    var url: String
+  }
+
+  private var known: [Encoded] = []
   private static let knownMax = 16
   private let side: Int
   private let mapping: PixelMapping
@@ -40,7 +46,7 @@ struct ImageURLs {
     let image = try ExportedImage(read(digest), name: digest.hex, mapping: mapping, within: limits)
     let url = DataURL.encode(image)
     if known.count == Self.knownMax { known.removeFirst() }
-    known.append((digest, limits, url))
+    known.append(Encoded(digest: digest, limits: limits, url: url))
     return url
   }
 }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Adaptive timeouts. Large models are slow, and servers and gateways drop some requests; the
 /// latency of other requests distinguishes the two cases.
@@ -15,20 +15,20 @@ struct RequestPatience: Sendable {
 
   /// The hard timeout of one request: on small machines large models take a second per token, and
   /// the request may be queued behind others.
-  static func most(maxTokens: Int) -> Duration { .seconds(3600 + maxTokens) }
+  static func hardTimeout(maxTokens: Int) -> Duration { .seconds(3600 + maxTokens) }
 
   /// The delay before a request is hedged; nil until a latency has been measured.
-  var second: Duration? { longest.map { max(.seconds(5), $0 * 4) } }
+  var hedgeDelay: Duration? { longest.map { max(.seconds(5), $0 * 4) } }
 
   /// The time after which both copies count as lost, if other requests have completed meanwhile.
-  func last(maxTokens: Int) -> Duration? {
+  func timeout(maxTokens: Int) -> Duration? {
     longest.map { max(.seconds(30) + .milliseconds(200) * maxTokens, $0 * 20) }
   }
 
   /// The time after which a request counts as lost although no other has completed meanwhile, as
   /// happens to the first request of a command, and to the last.
-  func alone(maxTokens: Int) -> Duration {
-    last(maxTokens: maxTokens).map { max(.seconds(120), $0 * 2) } ?? .seconds(600 + maxTokens)
+  func timeoutAlone(maxTokens: Int) -> Duration {
+    timeout(maxTokens: maxTokens).map { max(.seconds(120), $0 * 2) } ?? .seconds(600 + maxTokens)
   }
 }
 
@@ -43,9 +43,10 @@ struct RequestRefusals: Sendable {
 
   /// - Returns: whether to stop retrying the request, provided that other requests succeed.
   mutating func add(at now: Moment) -> Bool {
-    first = first ?? now
+    let first = first ?? now
+    self.first = first
     count += 1
-    return now - (first ?? now) >= Self.timeMax && count >= Self.countMin
+    return now - first >= Self.timeMax && count >= Self.countMin
   }
 }
 
@@ -71,10 +72,11 @@ struct RequestFailures: Sendable {
   /// Called when the server answers again.
   ///
   /// - Returns: the reason to stop retrying the request; nil to retry it.
-  mutating func verdict(outages now: Int) -> String? {
-    guard let (reason, before) = last else { return nil }
+  mutating func reasonToGiveUp(outages now: Int) -> String? {
+    guard let failure = last else { return nil }
     last = nil
-    if now > before { outages += 1 } else { own += 1 }
+    let reason = failure.reason
+    if now > failure.outages { outages += 1 } else { own += 1 }
     if own >= Self.ownMax {
       return "other requests succeed, but this one failed \(own) times: \(reason)"
     }

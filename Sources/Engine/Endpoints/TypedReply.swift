@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Foundation
-import JSON
-import Schemas
+import ComdJSON
+import ComdSchemas
 
 // The formats of a task at an endpoint, which may enforce them, or ignore or reject them.
 
@@ -17,7 +17,8 @@ extension ReplyForm {
     return String(decoding: schema.encoded(indented: false), as: UTF8.self)
   }
 
-  /// Follows the prompt, because most servers do not show `response_format` to the model.
+  /// The sentence that follows the prompt and names the format, because most servers do not show
+  /// `response_format` to the model.
   var instruction: String? {
     switch self {
     case .classification(let names, _): "Answer with one of: " + listing(names)
@@ -47,8 +48,9 @@ private func listing(_ names: [String]) -> String {
   return names.map { needsQuotes ? "\"\($0)\"" : $0 }.joined(separator: ", ")
 }
 
-/// The choice in a reply that has more: the only one that is a line of its own; or else the reply
-/// begins with it and punctuation, and names no other.
+/// Finds the choice in a reply that also has an explanation. It is the only choice that is a line
+/// of its own. If no line is a choice, it is the one with which the reply begins, provided that
+/// punctuation follows and the reply names no other.
 private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
   if isRefusal(reply) { return nil }
   // In `C#` or `A*`, such a character is not Markdown.
@@ -61,7 +63,7 @@ private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
   guard alone.isEmpty, let first = lines.first?.prefix(300) else {
     return alone.count == 1 ? alone.first : nil
   }
-  // The longest first, as a name may have punctuation of its own.
+  // The longest beginning is tried first, because a name may have punctuation of its own.
   for mark in first.ranges(of: /[.,:;!]\s|\s[-–(]|—/).reversed() {
     guard let choice = matchingChoice(String(first[..<mark.lowerBound]), among: names) else {
       continue
@@ -72,10 +74,9 @@ private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
     let own = spaced(names[choice])
     let others = names.filter { $0 != names[choice] }.map { spaced($0) }
     // Names such as `C` and `C++` have the same words, so a second mention may be the other one.
-    let rest =
-      others.contains(own)
-      ? spaced(lines.joined(separator: " ").dropFirst(first[..<mark.lowerBound].count))
-      : spaced(lines.joined(separator: " ")).replacing(own, with: " ")
+    let whole = lines.joined(separator: " ")
+    let afterChoice = whole.dropFirst(first[..<mark.lowerBound].count)
+    let rest = others.contains(own) ? spaced(afterChoice) : spaced(whole).replacing(own, with: " ")
     return others.contains { rest.contains($0) } ? nil : choice
   }
   return nil

@@ -1,4 +1,4 @@
-import BlobStore
+import ComdBlobStore
 import Foundation
 
 // Other users may share the cache, so everything in it is created with the user's umask, also

@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import Foundation
-import HTTPClient
-import Locations
-import Locks
+import ComdHTTPClient
+import ComdLocations
+import ComdLocks
 
 /// Sends requests to the Hub, with the access token and with retries.
 final class HubConnection: Sendable {
@@ -12,7 +12,7 @@ final class HubConnection: Sendable {
     var source: String
   }
 
-  /// As in `huggingface_hub`, whose delays also double from 1 s to 8 s.
+  /// `huggingface_hub` retries as often, and its delays also double from 1 s to 8 s.
   static let retriesMax = 5
   /// The Hub's rate limits reset every 5 minutes. A longer `Retry-After` is shortened to this.
   private static let waitSecondsMax = 600
@@ -28,7 +28,10 @@ final class HubConnection: Sendable {
     endpoint: String, token: Token?, pause: Duration,
     onNotice: @escaping @Sendable (String) -> Void
   ) {
-    (self.endpoint, self.token, self.pause, self.onNotice) = (endpoint, token, pause, onNotice)
+    self.endpoint = endpoint
+    self.token = token
+    self.pause = pause
+    self.onNotice = onNotice
   }
 
   /// The reason to report if the Hub has rejected the token.
@@ -50,9 +53,9 @@ final class HubConnection: Sendable {
   ) -> Result<HTTPReply, HTTPFailure> {
     let base = endpoint.prefix { $0 != "?" }
     let query = endpoint.dropFirst(base.count + 1)
-    let url =
-      base.trimmingCharacters(in: ["/"]) + route
-      + (query.isEmpty ? "" : (route.contains("?") ? "&" : "?") + String(query))
+    let separator = route.contains("?") ? "&" : "?"
+    let suffix = query.isEmpty ? "" : separator + String(query)
+    let url = base.trimmingCharacters(in: ["/"]) + route + suffix
     // A login in the URL takes the token's place in the request.
     let token = rejection == nil && RedactedURL(url).login == nil ? token : nil
     do {
@@ -107,7 +110,7 @@ extension Result<HTTPReply, HTTPFailure> {
   var isTransient: Bool {
     switch self {
     case .success(let reply): [408, 429].contains(reply.status) || reply.status >= 500
-    case .failure(let failure): !failure.isDistrust
+    case .failure(let failure): failure.kind != .untrustedCertificate
     }
   }
 

@@ -1,9 +1,9 @@
-import COpenSSL
-public import Domain
-import HTTPClient
-import Formats
+import CComdOpenSSL
+public import ComdDomain
+import ComdHTTPClient
+import ComdFormats
 import Foundation
-import BlobStore
+import ComdBlobStore
 
 /// A file entry in the Hub's listing.
 struct HubFile: Codable, Sendable {

@@ -1,8 +1,8 @@
-public import Domain
-import HTTPClient
+public import ComdDomain
+import ComdHTTPClient
 import Foundation
-import Formats
-import Locations
+import ComdFormats
+import ComdLocations
 
 /// The Hugging Face Hub, and its local cache in the layout of `huggingface_hub`:
 ///
@@ -223,7 +223,10 @@ public struct HubError: Error, CustomStringConvertible {
   let name: HubName
   let reason: Reason
 
-  init(_ name: HubName, _ reason: Reason) { (self.name, self.reason) = (name, reason) }
+  init(_ name: HubName, _ reason: Reason) {
+    self.name = name
+    self.reason = reason
+  }
 
   public var description: String {
     switch reason {

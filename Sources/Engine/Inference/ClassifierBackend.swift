@@ -1,9 +1,9 @@
-public import Domain
-import Executors
-import Formats
-public import Kernels
-import Schemas
-public import Transformer
+public import ComdDomain
+import ComdExecutors
+import ComdFormats
+public import ComdKernels
+import ComdSchemas
+public import ComdTransformer
 
 /// A classifier or a feature extractor in this process.
 ///
@@ -31,7 +31,8 @@ public actor ClassifierBackend: Backend {
   /// - Precondition: the model is a classifier.
   public init(_ model: Model, on compute: Compute) throws(KernelError) {
     batchSize = max(1, Self.batchTokens / (model.config.tower?.patchCount ?? 1))
-    (laneCount, capacity) = (compute.threads, 2 * compute.threads * batchSize)
+    laneCount = compute.threads
+    capacity = 2 * compute.threads * batchSize
     idle = try (0..<laneCount).map { _ throws(KernelError) in try Lane(model, sharing: compute) }
   }
 
@@ -62,7 +63,8 @@ public actor ClassifierBackend: Backend {
   private func drain(on lane: Lane) async {
     while !waiting.isEmpty {
       let isAlone = waiting.count == 1 && idle.count == laneCount - 1
-      let batch = Array(waiting.prefix(min(batchSize, max(1, waiting.count / laneCount))))
+      let fairShare = max(1, waiting.count / laneCount)
+      let batch = Array(waiting.prefix(min(batchSize, fairShare)))
       waiting.removeFirst(batch.count)
       let replies = await lane.answer(batch.map { ($0.request.form, $0.image) }, isAlone: isAlone)
       for (request, reply) in zip(batch, replies) { request.reply.resume(with: reply) }
@@ -78,37 +80,43 @@ private actor Lane {
 
   private let model: Model
   private let heads: LinearHeads?
-  private let (own, shared): (Compute, Compute)
-  private lazy var narrow = PooledEncoder(model, on: own)
-  private lazy var wide = PooledEncoder(model, on: shared)
+  /// This lane's one thread, and all threads, which an image gets if it comes alone.
+  private let own: Compute
+  private let shared: Compute
+  private lazy var encoderOnOneThread = PooledEncoder(model, on: own)
+  private lazy var encoderOnAllThreads = PooledEncoder(model, on: shared)
 
   init(_ model: Model, sharing compute: Compute) throws(KernelError) {
-    (self.model, heads, shared) = (model, LinearHeads(model), compute)
+    self.model = model
+    heads = LinearHeads(model)
+    shared = compute
     own = try Compute(instructionSet: compute.instructionSet)
   }
 
-  func answer(_ batch: [(form: ReplyForm, image: InputImage)], isAlone: Bool) -> [Result<
-    Reply, any Error
-  >] {
+  func answer(
+    _ batch: [(form: ReplyForm, image: InputImage)], isAlone: Bool
+  ) -> [Result<Reply, any Error>] {
     let start = ContinuousClock.now
     let inputs = batch.map { _, image in
       Result { try model.classifierInput(image.read(), name: image.name) }
     }
     let decoded = ContinuousClock.now
-    let encoder = isAlone ? wide : narrow
+    let encoder = isAlone ? encoderOnAllThreads : encoderOnOneThread
     var features = encoder.features(of: inputs.compactMap { try? $0.get() })[...]
     // A cost is in seconds of all threads.
     let share = Duration.seconds(batch.count * (isAlone ? 1 : shared.threads))
     var cost = WorkCost()
-    (cost.images, cost.operations) = (1, encoder.config.forwardOperations)
-    (cost.imageSeconds, cost.towerSeconds) = ((decoded - start) / share, (.now - start) / share)
+    cost.images = 1
+    cost.operations = encoder.config.forwardOperations
+    cost.imageSeconds = (decoded - start) / share
+    cost.towerSeconds = (.now - start) / share
     cost.peakBytes = model.weightBytes + shared.threads * encoder.peakBytes
     return zip(batch, inputs).map { request, input in
       if case .failure(let error) = input {
         return .success(Reply(.failure(.imageUnreadable(request.image.digest, "\(error)"))))
       }
-      let own = features.removeFirst()
-      return Result { Reply(.success(try result(own, in: request.form)), cost: cost) }
+      let imageFeatures = features.removeFirst()
+      return Result { Reply(.success(try result(imageFeatures, in: request.form)), cost: cost) }
     }
   }
 

@@ -1,9 +1,9 @@
-public import Domain
-import Executors
-public import Formats
-public import Kernels
-public import PromptEncoding
-public import Transformer
+public import ComdDomain
+import ComdExecutors
+public import ComdFormats
+public import ComdKernels
+public import ComdPromptEncoding
+public import ComdTransformer
 
 /// A model in this process. This is the only driver of `Generator`: workers, `comd serve` and all
 /// other commands go through it.
@@ -17,14 +17,15 @@ public actor LocalBackend: Backend {
     case none
     /// The model's EOS tokens stop generation, as in `transformers`.
     case eos
-    /// Also, the tokenizer's BOS token precedes the prompt: for text without a chat template.
+    /// The EOS tokens stop generation, and the tokenizer's BOS token precedes the prompt. This is
+    /// for text without a chat template.
     case bosAndEOS
   }
 
   /// The output of a request so far.
   public struct Update: Sendable {
     public var answer: GeneratedAnswer
-    /// Nil until the request has ended.
+    /// What the request has cost. It is nil until the request has ended.
     public var cost: WorkCost?
   }
 
@@ -65,8 +66,11 @@ public actor LocalBackend: Backend {
   ) throws {
     encoder = try PromptEncoder(model)
     let generator = Generator(model: model, compute: compute, limits: limits)
-    (self.model, implied, capacity) = (model, implying, limits.batchMax)
-    (contextMax, cacheTokens) = (generator.contextMax, generator.cacheTokens)
+    self.model = model
+    implied = implying
+    capacity = limits.batchMax
+    contextMax = generator.contextMax
+    cacheTokens = generator.cacheTokens
     slots = Slots(limits.batchMax)
     self.generator = generator
   }
@@ -151,7 +155,8 @@ public actor LocalBackend: Backend {
       updates: continuation, isInteractive: isInteractive, streamedTokens: streams ? 0 : nil)
     if !isStepping {
       isStepping = true
-      // Detached, so that it leaves the actor between steps, and other requests can join.
+      // The task is detached, so that it leaves the actor between steps, and other requests can
+      // join.
       Task.detached { while await self.step() {} }
     }
     return (nextID, updates)
@@ -168,10 +173,11 @@ public actor LocalBackend: Backend {
     let prefills = !generator.isDecoding || pacing.allowsPrefill
     let ended = generator.step(prefills: prefills)
     pacing.record(.now - start, prefills: prefills, isInteractive: isInteractive)
-    for (id, result, var cost) in ended {
+    for request in ended {
+      var cost = request.cost
       cost.peakBytes = generator.peakBytes
-      let updates = running.removeValue(forKey: id)?.updates
-      updates?.yield(with: result.map { Update(answer: $0, cost: cost) })
+      let updates = running.removeValue(forKey: request.id)?.updates
+      updates?.yield(with: request.result.map { Update(answer: $0, cost: cost) })
       updates?.finish()
     }
     for (id, request) in running {

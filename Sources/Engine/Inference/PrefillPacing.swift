@@ -11,7 +11,11 @@ struct PrefillPacing {
   /// A chat gets as much time as the prefill took. Other requests get 2 % of it, because small
   /// decode batches cost throughput.
   mutating func record(_ step: Duration, prefills: Bool, isInteractive: Bool) {
-    let earned = step <= .seconds(1) ? Duration.zero : isInteractive ? step : step / 50
-    credit = prefills ? min(credit, .zero) + earned : credit - step
+    guard prefills else {
+      credit -= step
+      return
+    }
+    credit = min(credit, .zero)
+    if step > .seconds(1) { credit += isInteractive ? step : step / 50 }
   }
 }

@@ -1,4 +1,4 @@
-import Executors
+import ComdExecutors
 
 /// Runs the expensive steps of preparing requests: parsing and tokenizing a large body, and
 /// decoding an image.

@@ -1,4 +1,4 @@
-import Executors
+import ComdExecutors
 
 /// A fixed number of slots that are granted in order of arrival.
 ///
@@ -21,7 +21,9 @@ struct Slots {
 
   /// Leaves the line. Returns false if a slot has been granted already; it must be released.
   mutating func withdraw(_ turn: Signal) -> Bool {
-    line.firstIndex { $0 === turn }.map { line.remove(at: $0) } != nil
+    guard let place = line.firstIndex(where: { $0 === turn }) else { return false }
+    line.remove(at: place)
+    return true
   }
 
   mutating func release() {

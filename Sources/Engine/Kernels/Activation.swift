@@ -1,5 +1,5 @@
-internal import CKernels
-public import ModelTypes
+internal import CComdKernels
+public import ComdModelTypes
 
 /// `y = f(x)`, element by element; `y` may be `x` itself.
 /// - Precondition: equal counts.

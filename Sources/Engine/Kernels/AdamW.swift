@@ -1,6 +1,6 @@
-internal import CKernels
+internal import CComdKernels
 internal import Glibc
-import ModelTypes
+import ComdModelTypes
 
 /// AdamW with its settings. It applies a gradient to any range of the weights. Every element is
 /// computed on its own, so the result does not depend on how the vector is divided.
@@ -19,7 +19,8 @@ public struct Optimizer: Hashable, Sendable {
     betas: (first: Double, second: Double) = (0.9, 0.999),
     epsilon: Double = 1e-8, weightDecay: Double = 0, maxGradNorm: Double = 1
   ) {
-    (beta1, beta2) = betas
+    beta1 = betas.first
+    beta2 = betas.second
     self.epsilon = epsilon
     self.weightDecay = weightDecay
     self.maxGradNorm = maxGradNorm
@@ -53,7 +54,9 @@ public struct Optimizer: Hashable, Sendable {
     precondition(step >= 0, "steps count from 0, \(step) given")
     precondition(
       (moments + [gradient]).allSatisfy { $0.count == weights.count }, "equal counts expected")
-    let (beta1, beta2, rate) = (Float(beta1), Float(beta2), Float(learningRate))
+    let beta1 = Float(beta1)
+    let beta2 = Float(beta2)
+    let rate = Float(learningRate)
     func biasCorrection(_ beta: Float) -> Float { Float(1 - pow(Double(beta), Double(step + 1))) }
     var call = unsafe ck_adamw()
     unsafe call.count = weights.count

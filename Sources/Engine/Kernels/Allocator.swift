@@ -1,4 +1,4 @@
-internal import CKernels
+internal import CComdKernels
 
 /// Makes the C library keep freed memory for reuse; for processes that exchange large messages.
 ///

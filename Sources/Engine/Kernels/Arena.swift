@@ -34,11 +34,18 @@ public final class Arena {
   public func scope<Result, Failure: Error>(
     _ body: () throws(Failure) -> Result
   ) throws(Failure) -> Result {
-    let mark = (block, used)
-    defer { (block, used) = mark }
+    let blockBefore = block
+    let usedBefore = used
+    defer {
+      block = blockBefore
+      used = usedBefore
+    }
     return try body()
   }
 
   /// Frees everything.
-  public func reset() { (block, used) = (0, 0) }
+  public func reset() {
+    block = 0
+    used = 0
+  }
 }

@@ -1,5 +1,5 @@
-internal import CKernels
-import ModelTypes
+internal import CComdKernels
+import ComdModelTypes
 
 /// Softmax attention over packed sequences: per head, `out = softmax(scale · q · Kᵀ) · V`.
 ///
@@ -107,7 +107,8 @@ extension ck_attention_piece {
     v: FloatBuffer, _ shape: AttentionShape
   ) {
     unsafe self.init()
-    let (prefix, own) = (piece.prefix.lowerBound, piece.own.lowerBound)
+    let prefix = piece.prefix.lowerBound
+    let own = piece.own.lowerBound
     unsafe self.out = out.base + own * shape.columns
     unsafe self.q = UnsafePointer(q.base + own * shape.columns)
     unsafe own_k = UnsafePointer(k.base + own * shape.keyValueColumns)

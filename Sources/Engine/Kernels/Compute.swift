@@ -1,5 +1,5 @@
-internal import CKernels
-public import ModelTypes
+internal import CComdKernels
+public import ComdModelTypes
 
 /// Where kernels run: a thread pool, an instruction set and a matmul backend.
 ///
@@ -40,7 +40,9 @@ public final class Compute: Sendable {
   }
 
   private init(_ other: Compute, _ matmulFormat: FloatFormat) {
-    (threads, instructionSet, openBLAS) = (other.threads, other.instructionSet, other.openBLAS)
+    threads = other.threads
+    instructionSet = other.instructionSet
+    openBLAS = other.openBLAS
     self.matmulFormat = matmulFormat
     owner = other.owner
     unsafe pool = owner.handle

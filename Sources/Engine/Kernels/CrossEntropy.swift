@@ -1,4 +1,4 @@
-internal import CKernels
+internal import CComdKernels
 internal import Glibc
 
 /// Softmax cross-entropy, summed over the counted rows: `Σ log Σ exp(logits) − logits[target]`.

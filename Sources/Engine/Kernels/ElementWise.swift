@@ -1,4 +1,4 @@
-internal import CKernels
+internal import CComdKernels
 
 /// `y += x`.
 /// - Precondition: equal counts.

@@ -41,7 +41,8 @@ public func scatterAddRows(
 public func unfoldPatches(
   into rows: FloatBuffer, _ pixels: FloatBuffer, channels: Int, height: Int, width: Int, patch: Int
 ) {
-  let (down, across) = (height / patch, width / patch)
+  let down = height / patch
+  let across = width / patch
   precondition(pixels.count == channels * height * width, "(C, H, W) pixels expected")
   precondition(rows.count == down * across * channels * patch * patch, "patch rows expected")
   var target = 0

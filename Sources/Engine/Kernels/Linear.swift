@@ -13,7 +13,8 @@ public func linear(
   rows: Int, on compute: Compute
 ) {
   guard rows > 0 else { return }
-  let (inputs, outputs) = (x.count / rows, y.count / rows)
+  let inputs = x.count / rows
+  let outputs = y.count / rows
   precondition(bias.map { $0.count == outputs } ?? true, "a bias of \(outputs) expected")
   if let packed {
     let shape = MatMulShape(m: rows, n: outputs, k: inputs, transposeB: true)
@@ -52,7 +53,8 @@ public func linearBackward(
   rows: Int, accumulateInput: Bool = false, on compute: Compute
 ) {
   guard rows > 0 else { return }
-  let (inputs, outputs) = (x.count / rows, dy.count / rows)
+  let inputs = x.count / rows
+  let outputs = dy.count / rows
   if let dx {
     matmul(
       into: dx, dy, weight,

@@ -1,6 +1,6 @@
-internal import CKernels
+internal import CComdKernels
 internal import Glibc
-import ModelTypes
+import ComdModelTypes
 
 /// The shape of one matmul `C = op(A) · op(B)`, all row-major without gaps.
 public struct MatMulShape: Equatable, Sendable {
@@ -21,8 +21,11 @@ public struct MatMulShape: Equatable, Sendable {
     m: Int, n: Int, k: Int,
     transposeA: Bool = false, transposeB: Bool = false, accumulate: Bool = false
   ) {
-    (self.m, self.n, self.k) = (m, n, k)
-    (self.transposeA, self.transposeB) = (transposeA, transposeB)
+    self.m = m
+    self.n = n
+    self.k = k
+    self.transposeA = transposeA
+    self.transposeB = transposeB
     self.accumulate = accumulate
   }
 }

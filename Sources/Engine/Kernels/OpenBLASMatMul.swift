@@ -1,6 +1,6 @@
-internal import CKernels
-internal import COpenBLAS
-import ModelTypes
+internal import CComdKernels
+internal import CComdOpenBLAS
+import ComdModelTypes
 
 /// OpenBLAS, for processors that this project has no kernels for.
 ///
@@ -61,7 +61,8 @@ struct OpenBLASMatMul: Sendable {
 private struct BlockedCall {
   /// Rows and columns of a block. The last columns form a narrower block, the same in every call.
   /// With more rows, OpenBLAS's kernels for Haswell compute a row differently by its place.
-  static let (rows, columns) = (8, 512)
+  static let rows = 8
+  static let columns = 512
 
   let library: UnsafePointer<comd_openblas>
   let shape: MatMulShape
@@ -71,19 +72,23 @@ private struct BlockedCall {
   var blockCount: Int { (shape.m + Self.rows - 1) / Self.rows * columnBlocks }
 
   func run(block: Int) {
-    let (m, n, k) = (shape.m, shape.n, shape.k)
-    let (row, column) = (block / columnBlocks * Self.rows, block % columnBlocks * Self.columns)
-    let (height, width) = (min(Self.rows, m - row), min(Self.columns, n - column))
+    let m = shape.m
+    let n = shape.n
+    let k = shape.k
+    let row = block / columnBlocks * Self.rows
+    let column = block % columnBlocks * Self.columns
+    let height = min(Self.rows, m - row)
+    let width = min(Self.columns, n - column)
     // Where the block's rows of op(A) begin, and how far they are apart.
-    var (left, leftStride) = unsafe (
-      a.base + (shape.transposeA ? row : row * k), shape.transposeA ? m : k
-    )
-    var (out, outStride) = unsafe (c.base + row * n + column, n)
-    var (filledA, filledC): (FloatBuffer?, FloatBuffer?)
+    var left = unsafe a.base + (shape.transposeA ? row : row * k)
+    var leftStride = shape.transposeA ? m : k
+    var out = unsafe c.base + row * n + column
+    var outStride = n
+    var filledA: FloatBuffer?
+    var filledC: FloatBuffer?
     if height < Self.rows {
-      let (rows, result) = (
-        FloatBuffer(zeros: Self.rows * k), FloatBuffer(zeros: Self.rows * width)
-      )
+      let rows = FloatBuffer(zeros: Self.rows * k)
+      let result = FloatBuffer(zeros: Self.rows * width)
       for i in 0..<height {
         for p in 0..<k {
           rows[i * k + p] = shape.transposeA ? a[p * m + row + i] : a[(row + i) * k + p]
@@ -93,9 +98,12 @@ private struct BlockedCall {
         }
       }
       unsafe (left, leftStride, out, outStride) = (rows.base, k, result.base, width)
-      (filledA, filledC) = (rows, result)
+      filledA = rows
+      filledC = result
     }
-    let (rowMajor, plain, transposed) = (101 as Int32, 111 as Int32, 112 as Int32)
+    let rowMajor = 101 as Int32
+    let plain = 111 as Int32
+    let transposed = 112 as Int32
     let isTransposed = shape.transposeA && filledA == nil
     unsafe library.pointee.sgemm(
       rowMajor, isTransposed ? transposed : plain, shape.transposeB ? transposed : plain,

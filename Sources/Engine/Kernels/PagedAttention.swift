@@ -1,5 +1,5 @@
-internal import CKernels
-public import ModelTypes
+internal import CComdKernels
+public import ComdModelTypes
 
 /// The memory layout of the KV cache's pages.
 ///
@@ -22,8 +22,11 @@ public struct PageLayout: Equatable, Sendable {
     precondition(
       layers > 0 && rows > 0 && rows % (precision == .f32 ? 16 : 32) == 0,
       "\(layers) layers, \(rows) rows")
-    (self.layers, self.rows, self.precision) = (layers, rows, precision)
-    (self.keyValueHeads, self.headSize) = (keyValueHeads, headSize)
+    self.layers = layers
+    self.rows = rows
+    self.precision = precision
+    self.keyValueHeads = keyValueHeads
+    self.headSize = headSize
   }
 
   var columns: Int { keyValueHeads * headSize }
@@ -109,7 +112,8 @@ public final class PagedBatch {
     let own = layout.columns
     unsafe pages.withUnsafeBufferPointer { pages in
       unsafe withLookahead(lookahead, &pieces) { pieces in
-        var (row, page) = (0, 0)
+        var row = 0
+        var page = 0
         for index in sequences.indices {
           unsafe pieces[index].q = UnsafePointer(q.base + row * columns)
           unsafe pieces[index].out = out.base + row * columns

@@ -1,5 +1,5 @@
-internal import CKernels
-public import ModelTypes
+internal import CComdKernels
+public import ComdModelTypes
 
 /// Measures the peak multiply-add rate of one thread, which no kernel can exceed.
 ///

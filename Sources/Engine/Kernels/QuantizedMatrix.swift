@@ -1,5 +1,5 @@
-internal import CKernels
-public import ModelTypes
+internal import CComdKernels
+public import ComdModelTypes
 
 /// How a quantised matrix is stored and multiplied.
 public struct QuantizedLayout: Hashable, Sendable {
@@ -33,7 +33,8 @@ public struct QuantizedLayout: Hashable, Sendable {
   /// - Precondition: there are kernels for the format.
   public init(_ format: QuantizationFormat, activations: Activations = .f32) {
     precondition(Self.supported.contains(format), "no kernel for \(format)")
-    (self.format, self.activations) = (format, activations)
+    self.format = format
+    self.activations = activations
   }
 
   /// The number of a layer's inputs must be a multiple of this.

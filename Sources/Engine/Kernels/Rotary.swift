@@ -1,4 +1,4 @@
-internal import CKernels
+internal import CComdKernels
 internal import Glibc
 
 /// Cosines and sines of rotary position embeddings, computed once.
@@ -45,7 +45,8 @@ public struct RotaryTable: Sendable {
     from table: RotaryTable, headSize: Int, rows: Int,
     source: (_ row: Int, _ pair: Int) -> (position: Int, pair: Int)
   ) {
-    (self.headSize, positions) = (headSize, rows)
+    self.headSize = headSize
+    positions = rows
     let half = headSize / 2
     cosines = FloatBuffer(zeros: rows * half)
     sines = FloatBuffer(zeros: rows * half)

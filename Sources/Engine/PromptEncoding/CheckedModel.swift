@@ -1,8 +1,8 @@
-public import ChatTemplates
-public import Domain
-public import Formats
-import Kernels
-import Transformer
+public import ComdChatTemplates
+public import ComdDomain
+public import ComdFormats
+import ComdKernels
+import ComdTransformer
 
 /// A run's model whose files the coordinator has validated: it has a tokenizer that contains the
 /// special tokens of the run's chat template.
@@ -20,7 +20,8 @@ public struct CheckedModel: Sendable {
     files = try ModelFiles(path)
     encoder = try PromptEncoder(files.config, files.tokenizer, files.imageProcessor)
     let outline = ModelOutline(files.config, files.imageProcessor)
-    (contextLength, imageTokens) = (outline.text.contextLength, outline.imageTokens)
+    contextLength = outline.text.contextLength
+    imageTokens = outline.imageTokens
     let size = outline.text.vocabularySize
     if encoder.tokenizer.textTokenCount > size {
       throw PromptEncoder.Mismatch.otherTokenizer(
@@ -42,11 +43,6 @@ public struct CheckedModel: Sendable {
   public var modelType: String? { files.config.vlm?.modelType }
   /// Whether the model has a vision tower but no image processor config.
   public var lacksImageProcessor: Bool { files.config.vlm != nil && !files.seesImages }
-
-  /// - Throws: `EncoderMismatch` unless this model can learn the image tokens of `teacher`.
-  public func checkEncoder(against teacher: CheckedModel) throws {
-    try files.config.checkEncoder(against: teacher.files.config)
-  }
 
   /// See `ModelFiles.checkWeights`.
   public func checkWeights(

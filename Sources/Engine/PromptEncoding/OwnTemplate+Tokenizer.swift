@@ -1,6 +1,6 @@
-public import ChatTemplates
-import Domain
-public import Formats
+public import ComdChatTemplates
+import ComdDomain
+public import ComdFormats
 
 extension OwnTemplate {
   /// The chat template in a model's tokenizer files.
@@ -19,10 +19,11 @@ extension OwnTemplate {
     mayLackStopToken = vlm.traits.mayLackStopToken
   }
 
-  /// `probed()`, with an error that names the model at `path` and the remedy.
+  /// Calls `extracted()`, and turns its error into one that names the model at `path` and the
+  /// remedy.
   public func chatTemplate(of path: String) throws(FormatError) -> ChatTemplate? {
     do {
-      return try probed()
+      return try extracted()
     } catch {
       throw FormatError(
         file: path, subject: "the chat template", problem: .unsupported(found: "\"\(error)\""),

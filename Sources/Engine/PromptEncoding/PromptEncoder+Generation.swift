@@ -1,7 +1,7 @@
-public import Domain
-import Formats
-import Schemas
-public import Transformer
+public import ComdDomain
+import ComdFormats
+import ComdSchemas
+public import ComdTransformer
 
 // From a request to the generator and back, for workers, commands and `comd serve` alike.
 

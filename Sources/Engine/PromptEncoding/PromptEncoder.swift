@@ -1,8 +1,8 @@
-public import Domain
-public import Formats
-import Locks
-public import Schemas
-public import Transformer
+public import ComdDomain
+public import ComdFormats
+import ComdLocks
+public import ComdSchemas
+public import ComdTransformer
 
 /// Encodes prompts and samples as model input. Workers run the model on it; the coordinator uses it
 /// to check lengths in advance.
@@ -121,12 +121,18 @@ public struct PromptEncoder: Sendable {
     return try SchemaConstraint(schema, tokens)
   }
 
-  /// Encodes a training sample with its loss mask; also returns its images.
-  public func read(
-    _ sample: TrainingSample
-  ) throws(Mismatch) -> (
-    prefix: [TrainingSegment], branches: [[TrainingSegment]], images: [Digest]
-  ) {
+  /// A training sample as tokens and image positions, with its loss mask.
+  public struct EncodedSample {
+    /// The segments that all conversations of the sample share.
+    public var prefix: [TrainingSegment]
+    /// The rest of each conversation.
+    public var branches: [[TrainingSegment]]
+    /// The images that the segments refer to by index.
+    public var images: [Digest]
+  }
+
+  /// Encodes a training sample with its loss mask.
+  public func read(_ sample: TrainingSample) throws(Mismatch) -> EncodedSample {
     var images: [Digest] = []
     func read(_ parts: [SamplePart], after count: Int) throws(Mismatch) -> [TrainingSegment] {
       var segments: [TrainingSegment] = []
@@ -141,6 +147,6 @@ public struct PromptEncoder: Sendable {
     for branch in sample.branches {
       branches.append(try read(branch, after: sample.parts.count))
     }
-    return (prefix, branches, images)
+    return EncodedSample(prefix: prefix, branches: branches, images: images)
   }
 }

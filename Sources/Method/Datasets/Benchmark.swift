@@ -50,7 +50,7 @@ public enum AnswerMetric: String, Hashable, Sendable {
   /// Numbers within 5 %, other strings equal except for case (Masry et al. 2022).
   case relaxedAccuracy = "relaxed accuracy"
   case caselessMatch = "exact match, ignoring case"
-  /// Like `caselessMatch`, averaged over the references.
+  /// The score of `caselessMatch`, averaged over the references.
   case meanCaselessMatch = "mean exact match, ignoring case"
   /// The reply contains a reference, ignoring case (OCRBench, Liu et al. 2024).
   case substring = "substring match"
@@ -63,8 +63,8 @@ public enum AnswerMetric: String, Hashable, Sendable {
 /// The parts of a benchmark's question, from which each model family's prompt is built.
 public struct BenchmarkQuestion: Hashable, Sendable {
   public var benchmark: Benchmark
-  /// Empty if there is none.
+  /// The hint that the benchmark gives with the question. It is empty if there is none.
   public var hint: String
-  /// Without the hint and the choices.
+  /// The text of the question, without the hint and the choices.
   public var question: String
 }

@@ -45,8 +45,8 @@ extension EvaluationItem {
       return BenchmarkPrompt(
         text: isChinese ? question.replacing(letterRequest, with: "\n请直接回答选项字母。") : question)
     case .smolVLM:
-      let (start, article) =
-        source.benchmark == .mmBench ? (asked + hint, "a") : (hint + asked, "the")
+      let start = source.benchmark == .mmBench ? asked + hint : hint + asked
+      let article = source.benchmark == .mmBench ? "a" : "the"
       return BenchmarkPrompt(
         text: withChoices(start + "Choices:", choices) + "\nAnswer with \(article) letter.",
         answerPrefix: "Answer:")

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Foundation
 
 /// Reads a benchmark in VLMEvalKit's format: a tab-separated table.
@@ -55,9 +55,16 @@ private struct Row {
   init(_ fields: [String]) {
     // pandas writes `nan` for a missing value that was converted to a string.
     let optional = fields[3...].map { $0 == "nan" ? "" : $0 }
-    (index, question, answer) = (fields[0], fields[1], fields[2])
-    (image, imagePath, hint) = (optional[0], optional[1], optional[2])
-    (category, subcategory, split, group) = (optional[3], optional[4], optional[5], optional[6])
+    index = fields[0]
+    question = fields[1]
+    answer = fields[2]
+    image = optional[0]
+    imagePath = optional[1]
+    hint = optional[2]
+    category = optional[3]
+    subcategory = optional[4]
+    split = optional[5]
+    group = optional[6]
     options = Array(optional[7...])
   }
 
@@ -96,7 +103,7 @@ private struct Row {
     let list = pythonList(answer)
     switch benchmark.metric {
     // With fewer than four votes, no reply could get full credit.
-    case .vqaAccuracy where list?.count ?? 0 < 4, nil: break
+    case .vqaAccuracy where (list?.count ?? 0) < 4, nil: break
     case .substring where category == "Handwritten Mathematical Expression Recognition":
       return .answers(list ?? [answer], .formula)
     case .anls where answer.utf8.count > 10_000:

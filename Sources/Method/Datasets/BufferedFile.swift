@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Foundation
 
 /// The bytes of a text file, converted to UTF-8. Reads a mebibyte at a time.
@@ -8,7 +8,7 @@ import Foundation
 /// works for a folder with both kinds.
 struct BufferedFile {
   let file: String
-  /// From 1.
+  /// The number of the current line, counted from 1.
   private(set) var line = 1
   private var handle: FileHandle?
   private var chunk: [UInt8] = []

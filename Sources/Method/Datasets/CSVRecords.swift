@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Iterates over the data rows of a CSV file, returning only the requested columns: the required
 /// ones in their order, then the optional ones, which are empty if missing.
@@ -111,7 +111,8 @@ struct CSVRecords: Sequence, IteratorProtocol {
           _ = try bytes.next()
           row.append(byte)
         } else {
-          (isQuoted, wasQuoted) = (false, true)
+          isQuoted = false
+          wasQuoted = true
         }
         continue
       }

@@ -1,5 +1,5 @@
-import JSON
-public import Domain
+import ComdJSON
+public import ComdDomain
 
 /// An image's name and its caption.
 public struct CaptionRecord: Hashable, Sendable {

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// A conversation, including its answers.
 public struct ConversationRecord: Hashable, Sendable {

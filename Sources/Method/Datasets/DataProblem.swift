@@ -59,7 +59,8 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
   public var file: String
   /// From 1, in the order of the file; nil if the problem concerns the whole file.
   public var record: Int?
-  /// From 1: where the record begins, or where the error is; nil if unknown.
+  /// The line on which the record begins or the error is, counted from 1. It is nil if it is
+  /// unknown.
   public var line: Int?
   public var kind: Kind
 

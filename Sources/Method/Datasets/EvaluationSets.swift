@@ -1,5 +1,5 @@
-public import Domain
-import JSON
+public import ComdDomain
+import ComdJSON
 import Foundation
 
 /// The ground truth that an answer is compared with.

@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 import Foundation
 
 /// A dataset's image folder. Resolves the image names in its records.

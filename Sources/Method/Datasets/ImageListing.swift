@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 import Foundation
 
 /// The contents of an image folder and its subfolders. Every file is either an image or skipped
@@ -13,7 +13,8 @@ public struct ImageListing: Sendable {
   public private(set) var skipped: [String: [FileName]] = [:]
 
   private let folder: String
-  /// Of all images, and of all skipped files by reason, also where their names are not kept.
+  /// The number of all images, and of all skipped files by reason. Files whose names are not kept
+  /// count, too.
   public private(set) var imageCount = 0
   private var skippedCounts: [String: Int] = [:]
   /// How many TIFF files have further pages, and the first of their names.
@@ -28,7 +29,8 @@ public struct ImageListing: Sendable {
 
   /// - Throws: `unreadable` if the folder cannot be listed or has no image.
   public init(folder: String) throws(DataProblem) {
-    (self.folder, keepsNames) = (folder, true)
+    self.folder = folder
+    keepsNames = true
     var found: [FileName] = []
     try walk {
       found.append($0)
@@ -44,14 +46,16 @@ public struct ImageListing: Sendable {
   /// - Parameter visit: called for each image, in no particular order, until it returns false.
   /// - Throws: `unreadable` if the folder cannot be listed or has no image.
   public init(folder: String, visit: (FileName) -> Bool) throws(DataProblem) {
-    (self.folder, keepsNames) = (folder, false)
+    self.folder = folder
+    keepsNames = false
     try walk(visit)
   }
 
   private mutating func walk(_ visit: (FileName) -> Bool) throws(DataProblem) {
     var listed: Set<[UInt64]> = []
     // Linked folders come last, so that a folder with two paths is listed under its own.
-    var (pending, linked) = ([""], [String]())
+    var pending = [""]
+    var linked = [String]()
     while let prefix = pending.popLast() ?? linked.popLast() {
       var status = stat()
       guard stat(folder + "/" + prefix, &status) == 0, let entries = opendir(folder + "/" + prefix)
@@ -169,17 +173,21 @@ private func hasFurtherPages(tiff path: String) -> Bool {
       $0 << 8 | UInt64($1)
     }
   }
-  let (word, count, entry) = number(at: 2, bytes: 2) == 43 ? (8, 8, UInt64(20)) : (4, 2, 12)
-  let directory = number(at: UInt64(word), bytes: word)
-  let entries = number(at: directory, bytes: count)
-  return number(at: directory &+ UInt64(count) &+ entries &* entry, bytes: word) != 0
+  let isBigTIFF = number(at: 2, bytes: 2) == 43
+  let offsetBytes = isBigTIFF ? 8 : 4
+  let countBytes = isBigTIFF ? 8 : 2
+  let entryBytes: UInt64 = isBigTIFF ? 20 : 12
+  let directory = number(at: UInt64(offsetBytes), bytes: offsetBytes)
+  let entries = number(at: directory, bytes: countBytes)
+  let directoryEnd = directory &+ UInt64(countBytes) &+ entries &* entryBytes
+  return number(at: directoryEnd, bytes: offsetBytes) != 0
 }
 
 /// The next name in an open folder as bytes, other than `.` and `..`.
 private func nextName(in folder: OpaquePointer) -> [UInt8]? {
   let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
   while let entry = readdir(folder) {
-    // In place: an entry may be shorter than its type.
+    // The name is read in place, because an entry may be shorter than its type.
     let start = UnsafeRawPointer(entry) + nameOffset
     let count = strlen(start.assumingMemoryBound(to: CChar.self))
     let name = Array(UnsafeRawBufferPointer(start: start, count: count))

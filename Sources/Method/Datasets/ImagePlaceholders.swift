@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Puts a record's images where its user messages refer to them.
 ///

@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// The bytes of an image that a record contains as a data URL, `data:image/png;base64,…`, instead
 /// of a file name.

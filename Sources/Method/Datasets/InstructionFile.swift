@@ -1,5 +1,5 @@
-import JSON
-public import Domain
+import ComdJSON
+public import ComdDomain
 
 /// The instructions of one record of an instruction file.
 public struct InstructionRecord: Hashable, Sendable {
@@ -82,10 +82,14 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     }
     var questions: [InstructionRecord.Question] = []
     var context = list.system
-    // The images so far; those of them that are not in `context`; and those without a text.
-    var (earlier, unseen, pending): ([String], [String], [String]) = ([], [], [])
+    // These lists hold the images so far, those of them that are not in `context`, and those that
+    // have no text yet.
+    var earlier: [String] = []
+    var unseen: [String] = []
+    var pending: [String] = []
     for (index, entry) in list.entries.enumerated() where entry.message.role == .user {
-      var (message, alone) = (entry.message, entry.message)
+      var message = entry.message
+      var alone = entry.message
       let next = list.entries.dropFirst(index + 1).first
       if message.texts.isEmpty, !message.images.isEmpty, next?.message.role == .user {
         // Images in a message of their own belong to the questions that follow.
@@ -97,7 +101,8 @@ public struct InstructionFile: Sequence, IteratorProtocol {
         throw .unexpected("second user message after \(entry.field)", "an assistant message")
       }
       let answers = list.entries.dropFirst(index + 1).prefix { $0.message.role == .assistant }
-      let (answer, texts) = (answers.first, answers.map(\.message.text).filter { !$0.isEmpty })
+      let answer = answers.first
+      let texts = answers.map(\.message.text).filter { !$0.isEmpty }
       let reference = texts.isEmpty ? nil : texts.joined(separator: "\n\n")
       // An answer was given with all images in view.
       let shown = (message.images.isEmpty || reference != nil ? unseen : []) + pending

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// The fields of a record in a user's file, which is read in the lenient dialect.
 extension JSONValue {

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// Streams the records of a JSON file: the objects of one array, or consecutive objects as in JSON
 /// Lines. Memory use depends on the largest record, not on the size of the file.
@@ -124,7 +124,10 @@ struct JSONRecords: Sequence, IteratorProtocol {
   private mutating func takeObject(line: Int) throws(DataProblem) -> [UInt8]? {
     var isInLines = false
     var isSingle = false
-    if case .inLines(let single) = state { (isInLines, isSingle) = (true, single) }
+    if case .inLines(let single) = state {
+      isInLines = true
+      isSingle = single
+    }
     let isFirst = isInLines && number == 1
     var object: [UInt8] = []
     var depth = 0

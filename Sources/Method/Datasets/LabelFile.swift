@@ -1,6 +1,6 @@
-public import Domain
+public import ComdDomain
 import Foundation
-import JSON
+import ComdJSON
 
 /// The answer that is given for an image.
 public struct LabelRecord: Hashable, Sendable {
@@ -64,7 +64,8 @@ extension LabelRecord {
   }
 
   fileprivate init(_ numbered: Numbered<JSONValue>) throws(DataProblem.Kind) {
-    let (record, line) = (numbered.value, numbered.line)
+    let record = numbered.value
+    let line = numbered.line
     // Label Studio's task: the latest annotation that was not skipped counts.
     if let data = record["data"], case .array(let annotations) = record["annotations"] {
       guard let image = try data.image(in: CaptionFile.imageNames) else { throw .missing("image") }

@@ -1,5 +1,5 @@
-import JSON
-import Domain
+import ComdJSON
+import ComdDomain
 
 /// The messages of a record, in any of the known formats.
 ///
@@ -13,7 +13,7 @@ struct MessageList {
     var message: Message<String>
     /// An assistant message that is given as context, and is not an answer to train on.
     var isContext = false
-    /// Its position in the record, like `messages[2]`.
+    /// The message's position in the record, such as `messages[2]`.
     var field = "the record"
     /// The name of the role as in the file.
     var writtenRole = ""
@@ -87,7 +87,8 @@ struct MessageList {
 
   /// The name of this role in the record's format: `human` or `user`, `gpt` or `assistant`.
   func expected(_ role: Message<String>.Role) -> String {
-    listName != "conversations" ? role.rawValue : role == .user ? "human" : "gpt"
+    guard listName == "conversations" else { return role.rawValue }
+    return role == .user ? "human" : "gpt"
   }
 
   /// - Throws: `emptyQuestion` unless the user message at this index asks something. An image
@@ -117,7 +118,9 @@ struct MessageList {
   private mutating func add(
     _ value: JSONValue, _ field: String, listed: inout [String]
   ) throws(DataProblem.Kind) {
-    let (roleName, textName) = value["role"] == nil ? ("from", "value") : ("role", "content")
+    let isShareGPT = value["role"] == nil
+    let roleName = isShareGPT ? "from" : "role"
+    let textName = isShareGPT ? "value" : "content"
     guard let written = value[roleName]?.text else { throw .missing("\(field).\(roleName)") }
     guard let role = knownRole(written) else {
       throw .unexpected(

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A file of names cannot be read.
 public struct NameFileError: Error, CustomStringConvertible {

@@ -1,7 +1,7 @@
 /// A record of a file, with its place there.
 struct Numbered<Value> {
   var file: String
-  /// From 1, not counting a header.
+  /// The record's number, counted from 1. A header does not count.
   var number: Int
   var line: Int
   var value: Value

@@ -1,5 +1,5 @@
-import Domain
-import JSON
+import ComdDomain
+import ComdJSON
 import Foundation
 
 /// Reads ScienceQA's test questions.
@@ -88,7 +88,8 @@ private func parts(
   of text: String, _ choices: [String], asking known: String?
 ) -> BenchmarkQuestion? {
   guard let end = text.ranges(of: "\nA. ").last, !choices.isEmpty else { return nil }
-  var (hint, question) = ("", String(text[..<end.lowerBound]))
+  var hint = ""
+  var question = String(text[..<end.lowerBound])
   if question.hasPrefix("Context:") {
     let rest = question.dropFirst("Context:".count)
     let lastLine = String(rest.split(whereSeparator: \.isNewline).last ?? "")

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Removes the image placeholder from a string, and also returns its position.
 ///

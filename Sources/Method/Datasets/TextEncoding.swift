@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import Glibc
 
 extension TextEncoding {
@@ -49,7 +49,8 @@ final class TextConverter {
     var source = rest + chunk
     // No character takes more than three times its bytes in UTF-8.
     var text = [UInt8](repeating: 0, count: 3 * source.count + 16)
-    var (inputLeft, outputLeft) = (source.count, text.count)
+    var inputLeft = source.count
+    var outputLeft = text.count
     source.withUnsafeMutableBytes { source in
       text.withUnsafeMutableBytes { text in
         while inputLeft > 0 {

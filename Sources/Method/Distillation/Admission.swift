@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The augmentor's reply to a request for a new instruction.
 public struct Proposal: Hashable, Sendable {
@@ -37,7 +37,7 @@ public struct Decision: Hashable, Sendable {
 /// - Parameter prompts: a reply that quotes the augmentor's prompt is rejected.
 /// - Returns: one decision per proposal, in the order processed.
 /// - Precondition: every `from` is in the cache pool and occurs at most once.
-/// - Source: Li et al. 2024, section 3.3.3.
+/// - Source: Li et al. 2023, section 3.3.3.
 public func admit(
   _ proposals: [Proposal], to pools: inout Pools, iteration: Int, method: Method,
   prompts: PromptSet? = nil
@@ -81,6 +81,17 @@ public func admit(
   return decisions
 }
 
+/// Returns the decisions about the proposals that `admit` would reject, each taken on its own.
+public func rejections(
+  of proposals: [Proposal], in pools: Pools, iteration: Int, method: Method, prompts: PromptSet
+) -> [Decision] {
+  let decisions = proposals.flatMap { proposal in
+    var scratch = pools
+    return admit([proposal], to: &scratch, iteration: iteration, method: method, prompts: prompts)
+  }
+  return decisions.filter { if case .rejected = $0.outcome { true } else { false } }
+}
+
 /// Detects near-duplicate instructions about the same image.
 ///
 /// Words are compared as integers, and lengths before words: `2 min(m, n) / (m + n)` bounds the
@@ -119,14 +130,16 @@ struct SimilarityIndex {
     var nearest: (id: InstructionID, rougeL: Double)?
     for old in entries[images, default: []] {
       let value = similarity(new, old)
-      if value >= limit, value > nearest?.rougeL ?? -1 { nearest = (old.id, value) }
+      if let nearest, value <= nearest.rougeL { continue }
+      if value >= limit { nearest = (old.id, value) }
     }
     if let nearest { throw .tooSimilar(to: nearest.id, rougeL: nearest.rougeL) }
     entries[images, default: []].append(new)
   }
 
   private func similarity(_ a: Entry, _ b: Entry) -> Double {
-    let (m, n) = (a.tokens.count, b.tokens.count)
+    let m = a.tokens.count
+    let n = b.tokens.count
     if m == 0, n == 0 { return a.text == b.text ? 1 : 0 }
     let bound = fMeasure(common: min(m, n), m, n)
     return bound < limit ? bound : fMeasure(common: commonSubsequence(a.tokens, b.tokens), m, n)

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A test that keeps some of the teacher's answers out of the training data (not in the paper).
 ///

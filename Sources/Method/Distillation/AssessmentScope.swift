@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 // Which instructions are judged, and which are augmented.
 

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Chooses all difficult instructions and, to prevent forgetting, an equal number of random easy
 /// ones. More easy ones are added if needed to reach `least`.
@@ -9,7 +9,7 @@ public import Domain
 ///   - least: the minimum number to choose, if available.
 ///   - seed: `Seeds.easySample` of the iteration.
 /// - Returns: both in id order.
-/// - Source: Li et al. 2024, section 3.3.3.
+/// - Source: Li et al. 2023, section 3.3.3.
 public func chooseForAugmentation(
   _ assessments: [(id: InstructionID, assessment: Assessment)], atLeast least: Int, seed: UInt64
 ) -> (difficult: [InstructionID], easy: [InstructionID]) {

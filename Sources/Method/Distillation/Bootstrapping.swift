@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The first instructions that the teacher generates for a run that has only images.
 ///
@@ -16,9 +16,19 @@ public struct BootstrapPlan: Hashable, Codable, Sendable {
     self.perImage = perImage
   }
 
-  /// One job for each instruction, in the order of the pool.
-  public var jobs: [JobKind] {
-    images.flatMap { image in (0..<perImage).map { .firstInstruction(image: image, turn: $0) } }
+  /// One request for a first instruction.
+  public struct Item: Hashable, Sendable {
+    public var image: Digest
+    /// The instruction's index among those about its image, from 0.
+    public var turn: Int
+
+    /// Its index in `JobArray.firstInstructions`, which stays the same if other images are added.
+    public var index: Int { image.jobIndex ^ turn }
+  }
+
+  /// One item for each instruction, in the order of the pool.
+  public var items: [Item] {
+    images.flatMap { image in (0..<perImage).map { Item(image: image, turn: $0) } }
   }
 }
 
@@ -84,7 +94,8 @@ public func admitFirstInstructions(
 /// Whether three quarters of a reply, and at least six words, are one passage of the prompt. Small
 /// models often answer a request for a question that way.
 func isEcho(_ reply: String, of prompt: String) -> Bool {
-  let (said, asked) = (words(of: reply), words(of: prompt))
+  let said = words(of: reply)
+  let asked = words(of: prompt)
   let length = max(6, (3 * said.count + 3) / 4)
   return said.indices.dropLast(length - 1).contains { asked.contains(said[$0..<$0 + length]) }
 }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Selects image-caption pairs for projector pretraining so that many noun phrases are covered and
 /// none dominates.
@@ -6,7 +6,7 @@ import Domain
 /// Call `add` for every caption in order, then `select`. Memory is an `Int32` per phrase in a
 /// caption and one entry for every distinct phrase, so millions of captions fit.
 ///
-/// - Source: Li et al. 2024, section 3.2; Liu et al. 2023, appendix on CC3M.
+/// - Source: Li et al. 2023, section 3.2; Liu et al. 2023, appendix on CC3M.
 public struct CaptionFilter: Sendable {
   /// An inverted index: the captions in which each phrase occurs, in order.
   private var holders: [String: [Int32]] = [:]
@@ -34,7 +34,8 @@ public struct CaptionFilter: Sendable {
   ///   - seed: `Seeds.captionSubset`.
   ///   - limit: stop at this many pairs; nil for no limit.
   public func select(seed: UInt64, limit: Int? = nil) -> CaptionSelection {
-    let (frequencyMin, subsetMax) = (3, 100)
+    let frequencyMin = 3
+    let subsetMax = 100
     let kept = holders.lazy.filter { $0.value.count >= frequencyMin }
       .sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }.map(\.value)
     var isTaken = [Bool](repeating: false, count: count)

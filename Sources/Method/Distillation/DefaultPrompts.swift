@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A role's default prompt, which the user can override.
 ///

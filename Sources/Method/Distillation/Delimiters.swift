@@ -47,10 +47,12 @@ struct Delimiters {
   func removed(from answer: String) -> String {
     let text = answer.unicodeScalars
     var result = ""
-    var (copied, place) = (text.startIndex, text.startIndex)
+    var copied = text.startIndex
+    var place = text.startIndex
     var beginsLine = true
     while place < text.endIndex {
-      let (start, scalar) = (place, text[place])
+      let start = place
+      let scalar = text[place]
       place = text.index(after: place)
       guard let first = comparable(scalar) else {
         if scalar == "\n" || scalar == "\r" { beginsLine = true }
@@ -60,7 +62,8 @@ struct Delimiters {
       where delimiter.scalars[0] == first && (beginsLine || !delimiter.isWord) {
         guard let end = end(of: delimiter, in: text[start...]) else { continue }
         result += String(text[copied..<start]) + Self.replacement
-        (copied, place) = (end, end)
+        copied = end
+        place = end
         break
       }
       beginsLine = false

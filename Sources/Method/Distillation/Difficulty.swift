@@ -1,8 +1,8 @@
-public import Domain
+public import ComdDomain
 
 /// `R^T` and `R^S`: the mean of each score over the two orders.
 ///
-/// - Source: Li et al. 2024, section 3.3.2.
+/// - Source: Li et al. 2023, section 3.3.2.
 public func meanScores(teacherFirst: ScorePair, studentFirst: ScorePair) -> ScorePair {
   ScorePair(
     teacher: (teacherFirst.teacher + studentFirst.teacher) / 2,
@@ -23,7 +23,7 @@ public func meanScores(teacherFirst: ScorePair, studentFirst: ScorePair) -> Scor
 ///
 /// - Parameter scores: means over both orders, each within 1…10, multiples of 1/200.
 /// - Returns: from 0.1 (both 10) to 1.
-/// - Source: Li et al. 2024, eq. 6.
+/// - Source: Li et al. 2023, eq. 6.
 public func difficulty(_ scores: ScorePair) -> Double {
   precondition(
     scoreRange.contains(scores.teacher) && scoreRange.contains(scores.student),
@@ -40,7 +40,8 @@ public func difficulty(_ scores: ScorePair) -> Double {
 /// - Returns: multiples of 1/100.
 public func agreementScores(teacher: String, student: String) -> ScorePair {
   let agreement = similarity(of: student, to: teacher)
-  let (worst, best) = (scoreRange.lowerBound, scoreRange.upperBound)
+  let worst = scoreRange.lowerBound
+  let best = scoreRange.upperBound
   return ScorePair(
     teacher: best, student: (100 * worst + 100 * (best - worst) * agreement).rounded() / 100)
 }

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 // Which student is kept, and when the loop stops. Both compare students item by item on the
 // validation set, and act only on a one-sided 90 % confidence bound.

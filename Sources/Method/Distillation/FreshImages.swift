@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Assigns unused images to an iteration's new instructions, with as many instructions per image as
 /// in the user's dataset.

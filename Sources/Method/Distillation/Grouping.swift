@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// An instruction with the teacher's answer: `(V_k, X_k, A_k)` of section 3.3.1.
 public struct AnsweredInstruction: Hashable, Sendable {
@@ -8,8 +8,6 @@ public struct AnsweredInstruction: Hashable, Sendable {
   public var isTruncated: Bool
   /// The teacher's log-probability of each token, in nats; empty if unknown.
   public var logprobs: [Float]
-  /// See `TrainingSample.classProbabilities`.
-  public var classProbabilities: [Float] = []
 
   public init(
     _ instruction: Instruction, answer: String, isTruncated: Bool = false, logprobs: [Float] = []
@@ -39,8 +37,6 @@ public struct TurnGroup: Hashable, Sendable {
   public var turns: [Turn<Digest>]
   /// The position of the images in `conversation`.
   public var placement: ImagePlacement
-  /// Those of the only turn; empty if there are several.
-  public var classProbabilities: [Float] = []
 
   public init(turns: [Turn<Digest>], placement: ImagePlacement) {
     self.turns = turns
@@ -71,7 +67,7 @@ public struct TurnGroup: Hashable, Sendable {
 /// and is removed.
 ///
 /// - Parameter seeds: determine the order, and the position of each image (eq. 2).
-/// - Source: Li et al. 2024, section 3.3.1.
+/// - Source: Li et al. 2023, section 3.3.1.
 public func groupByImage(
   _ answered: [AnsweredInstruction], turnsMax: Int, iteration: Int, seeds: Seeds
 ) -> [TurnGroup] {
@@ -84,12 +80,10 @@ public func groupByImage(
     let prefix = item.instruction.prefixThroughImages
     if let group = groupOf[prefix], groups[group].turns.count < turnsMax {
       groups[group].turns.append(item.turn)
-      groups[group].classProbabilities = []
     } else {
       if !prefix.isEmpty { groupOf[prefix] = groups.count }
       let seed = seeds.placement(item.instruction.id, iteration: iteration)
       groups.append(TurnGroup(turns: [item.turn], placement: drawnPlacement(seed: seed)))
-      groups[groups.count - 1].classProbabilities = item.classProbabilities
     }
   }
   return groups

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// How well a judge distinguishes correct answers from incorrect ones.
 public struct JudgeCheck: Hashable, Codable, Sendable {

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The test of a judge before a run depends on it, which is not in the paper.
 ///
@@ -8,10 +8,19 @@ public import Domain
 ///
 /// Every decision is a function of the set of replies, so nothing else has to be stored.
 public struct JudgeTrial: Hashable, Sendable {
-  /// An instruction, and another one whose answer does not fit it.
-  public struct Pair: Hashable, Sendable {
-    public var instruction: InstructionID
-    public var other: InstructionID
+  /// One request to the judge.
+  public struct Question: Hashable, Sendable {
+    /// The pair's index, from 0.
+    public var pair: Int
+    public var order: PresentationOrder
+    /// 2 if the judge is asked in another way, because its first replies had no scores; else 1.
+    public var attempt: Int
+
+    /// Distinguishes the questions of a trial.
+    public var index: Int {
+      let judgmentsPerAttempt = 2 * JudgeTrial.pairsRange.upperBound
+      return (attempt - 1) * judgmentsPerAttempt + 2 * pair + order.rawValue
+    }
   }
 
   public struct Outcome: Hashable, Codable, Sendable {
@@ -28,30 +37,32 @@ public struct JudgeTrial: Hashable, Sendable {
   private static let pilotPairs = 4
 
   private let configured: ScoreSource
-  /// A reply without scores has the value nil.
-  private var replies: [JobKind: ScorePair?] = [:]
+  private var asked: Set<Question> = []
+  /// The scores of the replies that have any.
+  private var replies: [Question: ScorePair] = [:]
 
   public init(_ configured: ScoreSource) { self.configured = configured }
 
-  /// Draws the pairs; none if there are too few. The other instruction has the same text where
-  /// possible, so that the judge has to look at the image.
+  /// Draws the pairs; none if there are too few. The teacher's answer to another instruction takes
+  /// the student's place. That instruction has the same text where possible, so that the judge has
+  /// to look at the image.
   ///
-  /// - Parameter answer: the teacher's; nil if there is none.
+  /// - Parameter answer: returns the teacher's answer; nil if there is none.
   public static func pairs(
-    of instructions: [Instruction], seed: UInt64, answer: (InstructionID) -> String?
-  ) -> [Pair] {
+    of instructions: [Instruction], seed: UInt64, answer: (Instruction) throws -> String?
+  ) rethrows -> [AnswerPair] {
     var random = SeededRandom(seed: seed, "judge trial")
-    let sample = random.shuffled(instructions).prefix(200).compactMap { instruction in
-      answer(instruction.id).map { (asked: instruction, answer: $0) }
+    let sample = try random.shuffled(instructions).prefix(200).compactMap { instruction in
+      try answer(instruction).map { (asked: instruction, answer: $0) }
     }
-    var pairs: [Pair] = []
+    var pairs: [AnswerPair] = []
     for (index, (asked, answer)) in sample.enumerated() where pairs.count < pairsRange.upperBound {
       let others = (sample[index...] + sample[..<index]).filter {
         asked.images.isEmpty ? $0.asked.text != asked.text : $0.asked.images != asked.images
       }
       let other = (others.filter { $0.asked.text == asked.text } + others).prefix(20)
         .first { similarity(of: $0.answer, to: answer) < 0.7 }
-      if let other { pairs.append(Pair(instruction: asked.id, other: other.asked.id)) }
+      if let other { pairs.append(AnswerPair(asked, teacher: answer, student: other.answer)) }
     }
     return pairs.count < pairsRange.lowerBound ? [] : pairs
   }
@@ -61,19 +72,19 @@ public struct JudgeTrial: Hashable, Sendable {
     attempt == 1 ? configured : configured == .expected ? .preference : .expected
   }
 
-  /// Takes the reply to a `JobKind.judgeCheck`, and ignores any other.
-  ///
-  /// - Parameter text: nil if the job failed permanently.
-  public mutating func receive(_ text: String?, scores: JudgeScores?, to job: JobKind) {
-    guard case .judgeCheck(_, let order, _) = job else { return }
-    replies[job] = .some(text.flatMap { judgedScores(scores, text: $0, order: order) })
+  /// Takes the judge's reply, which is nil if its job was quarantined.
+  public mutating func receive(_ reply: GenerationResult?, to question: Question) {
+    asked.insert(question)
+    replies[question] = reply.flatMap {
+      judgedScores($0.scores, text: $0.text, order: question.order)
+    }
   }
 
   /// The requests to send once all earlier ones are answered; none when the trial is over.
-  public func nextJobs(pairs: Int) -> [JobKind] {
+  public func nextQuestions(pairs: Int) -> [Question] {
     for attempt in 1...2 {
       for count in [min(pairs, Self.pilotPairs), pairs] {
-        let missing = (0..<count).flatMap { jobs($0, attempt) }.filter { replies[$0] == nil }
+        let missing = (0..<count).flatMap { questions($0, attempt) }.filter { !asked.contains($0) }
         if !missing.isEmpty { return missing }
         if !check(attempt, pairs: count).isReadable { break }
         if count == pairs { return [] }
@@ -82,7 +93,7 @@ public struct JudgeTrial: Hashable, Sendable {
     return []
   }
 
-  /// Nil if the judge was not tested. It is final when there are no `nextJobs`.
+  /// Nil if the judge was not tested. It is final when there are no `nextQuestions`.
   public var outcome: Outcome? {
     guard let attempt = (1...2).last(where: { self.check($0).pairs > 0 }) else { return nil }
     let check = self.check(attempt)
@@ -91,16 +102,16 @@ public struct JudgeTrial: Hashable, Sendable {
       configured: configured, used: passes ? scores(attempt: attempt) : .agreement, check: check)
   }
 
-  private func jobs(_ pair: Int, _ attempt: Int) -> [JobKind] {
-    PresentationOrder.allCases.map { .judgeCheck(pair: pair, order: $0, attempt: attempt) }
+  private func questions(_ pair: Int, _ attempt: Int) -> [Question] {
+    PresentationOrder.allCases.map { Question(pair: pair, order: $0, attempt: attempt) }
   }
 
   private func check(_ attempt: Int, pairs: Int = pairsRange.upperBound) -> JudgeCheck {
     var check = JudgeCheck()
     for pair in 0..<pairs {
-      let both = jobs(pair, attempt)
-      guard let first = replies[both[0]], let second = replies[both[1]] else { continue }
-      check.add(teacherFirst: first, studentFirst: second)
+      let both = questions(pair, attempt)
+      guard asked.isSuperset(of: both) else { continue }
+      check.add(teacherFirst: replies[both[0]], studentFirst: replies[both[1]])
     }
     return check
   }

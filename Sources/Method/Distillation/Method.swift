@@ -21,6 +21,13 @@ public enum TrainingScope: String, Hashable, Codable, Sendable, CaseIterable {
   case new
 }
 
+extension TrainingScope {
+  /// The iterations whose tuning pools make up the training data of `iteration`.
+  public func iterations(upTo iteration: Int) -> ClosedRange<Int> {
+    (self == .all ? 1 : iteration)...iteration
+  }
+}
+
 /// Where the images of new instructions come from: `method.images` in `cluster.yaml`.
 public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
   /// Pretraining images that have no instruction yet, until they run out.
@@ -57,13 +64,13 @@ public enum AnswerSource: String, Hashable, Codable, Sendable, CaseIterable {
 public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
   /// The settings that gave the best accuracy: docs/results.md.
   case standard
-  /// The method as described by Li et al. 2024.
+  /// The method as described by Li et al. 2023.
   case paper
 }
 
 /// The settings of the method itself, with the paper's values as defaults.
 ///
-/// - Source: Li et al. 2024, sections 3.3 and 4.1.3.
+/// - Source: Li et al. 2023, sections 3.3 and 4.1.3.
 public struct Method: Hashable, Codable, Sendable {
   /// Iterations of the distillation loop.
   public var iterations: Int

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A few requests for instructions that are sent ahead of the others, so that a model that cannot
 /// write instructions is not paid for all of them.

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// An instruction that has no id yet.
 public struct InstructionDraft: Hashable, Codable, Sendable {
@@ -33,7 +33,7 @@ public struct InstructionDraft: Hashable, Codable, Sendable {
 /// instructions **replace** the tuning pool and **join** the cache pool, so the tuning pool is
 /// always a suffix of the cache pool.
 ///
-/// - Source: Li et al. 2024, eq. 4, sections 3.3.2 and 3.3.3.
+/// - Source: Li et al. 2023, eq. 4, sections 3.3.2 and 3.3.3.
 public struct Pools: Hashable, Sendable {
   /// `D_C`: all instructions so far; instruction `n` is at index `n - 1`.
   public private(set) var cache: [Instruction] = []
@@ -42,30 +42,11 @@ public struct Pools: Hashable, Sendable {
   /// `D_T` of the current iteration, in id order; empty when an iteration admitted nothing.
   public var tuning: ArraySlice<Instruction> { cache[tuningStart...] }
 
+  public init() {}
+
   /// Fills both pools with the imported instructions, numbered from 1 in their order.
   public init(imported drafts: [InstructionDraft]) {
     refresh(with: drafts)
-  }
-
-  /// Restores the pools from a store.
-  ///
-  /// - Parameters:
-  ///   - instructions: the cache pool, in id order from 1.
-  ///   - tuningIteration: for each instruction, the iteration whose tuning pool contains it.
-  ///   - iteration: the current one.
-  /// - Precondition: ids are 1, 2, 3, …; `tuningIteration` has one entry for each and never
-  ///   decreases.
-  public init(restoring instructions: [Instruction], tuningIteration: [Int], iteration: Int) {
-    precondition(instructions.count == tuningIteration.count, "one iteration per instruction")
-    for (index, instruction) in instructions.enumerated() {
-      precondition(
-        instruction.id.number == Int64(index + 1), "\(instruction.id) at place \(index)")
-      precondition(
-        index == 0 || tuningIteration[index - 1] <= tuningIteration[index],
-        "\(instruction.id) is of an older iteration than the one before it")
-    }
-    cache = instructions
-    tuningStart = tuningIteration.firstIndex { $0 >= iteration } ?? instructions.count
   }
 
   /// The instruction with this id, or nil.
@@ -76,6 +57,21 @@ public struct Pools: Hashable, Sendable {
 
   /// The id that the next instruction will get.
   public var nextID: InstructionID { InstructionID(Int64(cache.count + 1)) }
+
+  /// Like `refresh(with:)`, for instructions that already have their ids.
+  ///
+  /// - Precondition: their ids continue those of the cache pool without a gap.
+  public mutating func refresh(withNumbered instructions: [Instruction]) {
+    precondition(isContinued(by: instructions), "instructions are numbered consecutively")
+    tuningStart = cache.count
+    // The first pool may have millions of instructions, which are then not copied.
+    cache = cache.isEmpty ? instructions : cache + instructions
+  }
+
+  /// Whether these instructions have the next ids, in order.
+  public func isContinued(by instructions: [Instruction]) -> Bool {
+    zip(instructions, nextID.number...).allSatisfy { $0.id.number == $1 }
+  }
 
   /// Replaces the tuning pool with new instructions and adds them to the cache pool.
   public mutating func refresh(with drafts: [InstructionDraft]) {

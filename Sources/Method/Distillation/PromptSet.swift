@@ -1,5 +1,5 @@
-public import ChatTemplates
-public import Domain
+public import ComdChatTemplates
+public import ComdDomain
 
 /// The prompt templates: all text sent to the models apart from the instructions themselves.
 ///
@@ -91,7 +91,7 @@ extension PromptSet {
 
   /// Builds the augmentor's prompt for a new instruction: same task type, different content.
   ///
-  /// - Source: Li et al. 2024, section 3.3.3.
+  /// - Source: Li et al. 2023, section 3.3.3.
   public func newInstruction(
     from instruction: Instruction, in template: ChatTemplate
   ) -> Prompt {
@@ -129,7 +129,7 @@ extension PromptSet {
   ///
   /// - Parameter seed: `Seeds.captionInstruction` of the pair; also determines the image's
   ///   position.
-  /// - Source: Li et al. 2024, section 3.2, in the form of eq. 1 and 2.
+  /// - Source: Li et al. 2023, section 3.2, in the form of eq. 1 and 2.
   public func turn(captioned pair: CaptionPair, seed: UInt64) -> Turn<Digest> {
     var random = SeededRandom(seed: seed)
     let question = captions[random.below(captions.count)]

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The purpose of a prompt template. The user can override each with a text file.
 public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {

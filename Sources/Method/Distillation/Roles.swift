@@ -1,5 +1,5 @@
-public import ChatTemplates
-public import Domain
+public import ComdChatTemplates
+public import ComdDomain
 
 /// How the model of each role is prompted.
 public struct Roles: Hashable, Codable, Sendable {
@@ -9,8 +9,10 @@ public struct Roles: Hashable, Codable, Sendable {
   public var student: RoleSettings
 
   public init(_ settings: (ModelRole) -> RoleSettings) {
-    (teacher, judge) = (settings(.teacher), settings(.judge))
-    (augmentor, student) = (settings(.augmentor), settings(.student))
+    teacher = settings(.teacher)
+    judge = settings(.judge)
+    augmentor = settings(.augmentor)
+    student = settings(.student)
   }
 
   public subscript(role: ModelRole) -> RoleSettings {
@@ -30,7 +32,9 @@ public struct RoleSettings: Hashable, Codable, Sendable {
   public var sampling: RoleSampling
 
   public init(_ template: ChatTemplate, _ precision: Precision = .f32, sampling: RoleSampling) {
-    (self.template, self.precision, self.sampling) = (template, precision, sampling)
+    self.template = template
+    self.precision = precision
+    self.sampling = sampling
   }
 }
 

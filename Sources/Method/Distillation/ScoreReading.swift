@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Parses the two scores in a judge's reply and assigns them to teacher and student (eq. 5).
 ///
@@ -10,7 +10,7 @@ public import Domain
 /// - Parameter order: which answer came first in the judge's prompt.
 /// - Returns: nil if the reply lacks two scores, gives an answer two different ones, or has one
 ///   outside 1…10. The parser never guesses: a wrong score is worse than none.
-public func parseJudgement(_ reply: String, order: PresentationOrder) -> ScorePair? {
+public func parseJudgment(_ reply: String, order: PresentationOrder) -> ScorePair? {
   guard let written = writtenScores(scoreWords(withoutMarkup(reply))),
     let first = Double(written.0), scoreRange.contains(first),
     let second = Double(written.1), scoreRange.contains(second)
@@ -177,7 +177,8 @@ private func takeScore(_ words: inout ArraySlice<ScoreWord>) -> String? {
     parts.count == 1 || parts[1].count <= 2
   else { return nil }
   words.removeFirst()
-  let (slash, outOf): ([ScoreWord], [ScoreWord]) = ([.mark("/")], [.word("out"), .word("of")])
+  let slash: [ScoreWord] = [.mark("/")]
+  let outOf: [ScoreWord] = [.word("out"), .word("of")]
   for over in [slash, outOf] where words.starts(with: over) {
     guard words.dropFirst(over.count).first == .number("\(scoreScale.upperBound)") else {
       return nil

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Derives every seed of a run from the one in the settings.
 ///
@@ -13,40 +13,51 @@ public struct Seeds: Hashable, Sendable {
 
   public init(run: UInt64) { self.run = run }
 
-  /// The sampling seed for this job.
-  ///
-  /// The seed of a teacher's answer does not depend on the iteration: the answer used for
-  /// fine-tuning is also the one that is judged. A retried judgement has a new attempt number and
-  /// so a new seed. All models in an evaluation share their seeds.
-  public func sampling(for purpose: JobKind) -> UInt64 {
-    switch purpose {
-    case .firstInstruction(let image, let turn):
-      // By content, so that adding an image does not change the requests about the others.
-      return draw("first instruction", item: Int64(bitPattern: image.words.0), attempt: turn)
-    case .teacherAnswer(let instruction):
-      return draw("teacher answer", item: instruction.number)
-    case .studentAnswer(let instruction, let iteration):
-      return draw("student answer", iteration: iteration, item: instruction.number)
-    case .judgement(let instruction, let iteration, let order, let attempt):
-      let label: StaticString =
-        switch order {
-        case .teacherFirst: "judgement, teacher first"
-        case .studentFirst: "judgement, student first"
-        }
-      return draw(label, iteration: iteration, item: instruction.number, attempt: attempt)
-    case .judgeCheck(let pair, let order, let attempt):
-      return draw("judge check", item: Int64(2 * pair + order.rawValue), attempt: attempt)
-    case .candidate(let index, let iteration):
-      return draw("candidate", iteration: iteration, item: Int64(index))
-    case .newInstruction(let instruction, let iteration):
-      return draw("new instruction", iteration: iteration, item: instruction.number)
-    case .evaluation(_, let set, let item, let iteration):
-      return draw("evaluation", iteration: iteration, item: Int64(set) << 40 | Int64(item))
-    case .features: return 0
-    case .prediction(let number): return draw("prediction", item: Int64(number))
-    case .fineTuning(let iteration): return training(TrainingID(iteration: iteration))
-    }
+  // MARK: Sampling
+
+  /// For a first instruction. It depends on the image's content, so that adding an image does not
+  /// change the requests about the others.
+  public func firstInstruction(about image: Digest, turn: Int) -> UInt64 {
+    draw("first instruction", item: Int64(bitPattern: image.words.0), attempt: turn)
   }
+
+  /// For the teacher's answer. It does not depend on the iteration, so the answer that the student
+  /// is fine-tuned on is also the one that is judged.
+  public func teacherAnswer(to instruction: InstructionID) -> UInt64 {
+    draw("teacher answer", item: instruction.number)
+  }
+
+  public func studentAnswer(to instruction: InstructionID, iteration: Int) -> UInt64 {
+    draw("student answer", iteration: iteration, item: instruction.number)
+  }
+
+  /// For a judgment. A retry has a new attempt number, and so a new seed.
+  public func judgment(
+    of instruction: InstructionID, iteration: Int, order: PresentationOrder, attempt: Int
+  ) -> UInt64 {
+    let label: StaticString =
+      switch order {
+      case .teacherFirst: "judgement, teacher first"
+      case .studentFirst: "judgement, student first"
+      }
+    return draw(label, iteration: iteration, item: instruction.number, attempt: attempt)
+  }
+
+  public func judgeTrial(_ question: JudgeTrial.Question) -> UInt64 {
+    let item = Int64(2 * question.pair + question.order.rawValue)
+    return draw("judge check", item: item, attempt: question.attempt)
+  }
+
+  public func newInstruction(from source: InstructionID, iteration: Int) -> UInt64 {
+    draw("new instruction", iteration: iteration, item: source.number)
+  }
+
+  /// For an item of an evaluation set. All models that answer it share the seed.
+  public func evaluation(set: Int, item: Int, iteration: Int) -> UInt64 {
+    draw("evaluation", iteration: iteration, item: Int64(set) << 40 | Int64(item))
+  }
+
+  // MARK: Other draws
 
   /// For the image's position in the conversation that begins with this instruction (eq. 2).
   public func placement(_ instruction: InstructionID, iteration: Int) -> UInt64 {

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Active learning, which is not in the paper: the student answers more candidates than the run can
 // afford, and the teacher answers those on which the student is least sure.
@@ -44,9 +44,11 @@ public struct RequestShares: Hashable, Sendable {
   ///   - requests: those that are left for training data.
   ///   - given: the user's instructions that have no answer yet.
   public init(_ requests: Int, given: Int, method: Method) {
-    let (requests, later) = (max(0, requests), max(0, method.iterations - 1))
+    let requests = max(0, requests)
+    let later = max(0, method.iterations - 1)
     if method.paysJudge {
-      var (fits, exceeds) = (0, min(given, requests) + 1)
+      var fits = 0
+      var exceeds = min(given, requests) + 1
       while exceeds - fits > 1 {
         let count = (fits + exceeds) / 2
         if method.requestsWithJudge(first: count) <= requests {
@@ -55,10 +57,14 @@ public struct RequestShares: Hashable, Sendable {
           exceeds = count
         }
       }
-      (first, perIteration, candidates) = (fits, 2 * fits, 0)
+      first = fits
+      perIteration = 2 * fits
+      candidates = 0
     } else if given <= requests {
       let share = (requests - given) / max(1, later)
-      (first, perIteration, candidates) = (given, 10 * share < given ? 0 : share, 0)
+      first = given
+      perIteration = 10 * share < given ? 0 : share
+      candidates = 0
     } else {
       perIteration = requests / (later + 1)
       first = requests - later * perIteration
@@ -75,7 +81,8 @@ public struct RequestPlan: Hashable, Codable, Sendable {
   public var candidates: [InstructionDraft]
 
   public init(perIteration: Int, candidates: [InstructionDraft]) {
-    (self.perIteration, self.candidates) = (perIteration, candidates)
+    self.perIteration = perIteration
+    self.candidates = candidates
   }
 }
 
@@ -99,7 +106,7 @@ extension Method {
   }
 
   /// The augmentor's half of an iteration's requests; the teacher's answers need the other.
-  func sourcesMax(requests: Int?) -> Int { requests.map { $0 / 2 } ?? .max }
+  public func sourcesMax(requests: Int?) -> Int { requests.map { $0 / 2 } ?? .max }
 
   /// Draws the first iteration's instructions at random, and the candidates for the others.
   ///
@@ -114,21 +121,27 @@ extension Method {
     let paid = random.shuffled(given.indices.filter { !isFree(given[$0]) })
     let shares = RequestShares(requests, given: paid.count, method: self)
     let rest = paid.dropFirst(shares.first)
-    let (later, candidates) = (Set(rest), rest.prefix(shares.candidates).sorted())
+    let later = Set(rest)
+    let candidates = rest.prefix(shares.candidates).sorted()
     return (
       given.indices.filter { !later.contains($0) }.map { given[$0] },
       RequestPlan(perIteration: shares.perIteration, candidates: candidates.map { given[$0] })
     )
   }
 
-  /// An iteration's candidates: a random sample of those that are not in the pools yet.
-  public func candidates(in iteration: Int, of plan: RequestPlan, pools: Pools)
-    -> [InstructionDraft]
+  /// Draws the candidates that the student answers in an iteration.
+  ///
+  /// - Parameters:
+  ///   - unused: the candidates that no earlier iteration has selected.
+  ///   - selected: how many of them this iteration will select.
+  /// - Returns: a random sample of `unused`, in its order.
+  public func candidates<Candidate>(
+    among unused: [Candidate], toSelect selected: Int, iteration: Int
+  )
+    -> [Candidate]
   {
-    let used = Set(pools.cache.map(InstructionDraft.init))
     var random = SeededRandom(seed: Seeds(run: seed).selection(iteration: iteration))
-    let unused = plan.candidates.indices.filter { !used.contains(plan.candidates[$0]) }
-    return random.shuffled(unused).prefix(candidateCount(for: plan.perIteration)).sorted()
-      .map { plan.candidates[$0] }
+    let sample = random.shuffled(Array(unused.indices)).prefix(candidateCount(for: selected))
+    return sample.sorted().map { unused[$0] }
   }
 }

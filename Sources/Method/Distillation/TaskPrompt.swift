@@ -1,5 +1,5 @@
-public import ChatTemplates
-public import Domain
+public import ComdChatTemplates
+public import ComdDomain
 
 /// A task's prompt and the format of its answer, as one model is asked them.
 ///
@@ -16,8 +16,11 @@ public struct TaskPrompt: Hashable, Sendable {
   public init(
     text: String, form: ReplyForm, maxTokens: Int, template: ChatTemplate?, precision: Precision
   ) {
-    (self.text, self.form, self.maxTokens) = (text, form, maxTokens)
-    (self.template, self.precision) = (template, precision)
+    self.text = text
+    self.form = form
+    self.maxTokens = maxTokens
+    self.template = template
+    self.precision = precision
   }
 
   /// The request about one image: greedy, and without a system prompt.

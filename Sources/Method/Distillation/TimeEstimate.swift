@@ -13,7 +13,9 @@ public struct TimeEstimate: Encodable, Equatable, Sendable {
     public var seconds: [String: Double]
 
     public init(conversations: Int, questions: Int, seconds: [String: Double]) {
-      (self.conversations, self.questions, self.seconds) = (conversations, questions, seconds)
+      self.conversations = conversations
+      self.questions = questions
+      self.seconds = seconds
     }
   }
 

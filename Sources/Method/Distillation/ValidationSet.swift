@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Selects the validation set, which is never trained on and measures each iteration's progress.
 ///
@@ -26,7 +26,8 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
     let images = draft.images.filter { uses[$0, default: 0] <= max(2, imageLists.count / 2) }
     let opening = draft.instruction.messages.first { $0.role == .user }?.text ?? ""
     for content in images.isEmpty ? [.text(opening)] : images.map(PromptPart.image) {
-      let (own, other) = (root(place), root(firstUse[content] ?? place))
+      let own = root(place)
+      let other = root(firstUse[content] ?? place)
       parent[max(own, other)] = min(own, other)
       firstUse[content] = min(own, other)
     }

@@ -1,4 +1,4 @@
-import Distillation
+import ComdDistillation
 
 /// Normalizes a short answer for comparison: lower case, no articles or punctuation, number words
 /// up to twelve as digits, single spaces.

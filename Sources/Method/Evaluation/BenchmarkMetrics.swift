@@ -1,6 +1,6 @@
-import Datasets
-import Distillation
-import Domain
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
 
 // The metrics of published benchmarks. They reproduce VLMEvalKit's results, including its quirks,
 // so that scores are comparable; `scripts/compare_scorers.py` checks this. Like Python, they work
@@ -111,7 +111,8 @@ enum MatchedAnswer {
   /// Nil unless the reply has exactly one of the words `yes` and `no`.
   static func isYes(_ reply: String) -> Bool? {
     let said = words(withoutPunctuation(lower(reply)))
-    let (yes, no) = (said.contains(["y", "e", "s"]), said.contains(["n", "o"]))
+    let yes = said.contains(["y", "e", "s"])
+    let no = said.contains(["n", "o"])
     return yes == no ? nil : yes
   }
 }

@@ -1,5 +1,5 @@
-import Datasets
-import Distillation
+import ComdDatasets
+import ComdDistillation
 
 /// Extracts the chosen letter from a multiple-choice answer; nil if it chooses none or several.
 ///
@@ -50,7 +50,7 @@ private struct LetteredReply {
   enum Word: Equatable {
     /// A single ASCII letter, as written.
     case letter(Character)
-    /// In lower case.
+    /// A word, in lower case.
     case word(String)
     case mark(Character)
     case lineEnd
@@ -111,7 +111,7 @@ private struct LetteredReply {
     }
     // `A dog`, `I see`, but `option A shows`, `A is`.
     let isOption = word(place - 1).map { options.contains($0) } ?? false
-    let isArticle = letter == "A" && !verbs.contains(next) || letter == "I" && next != "is"
+    let isArticle = (letter == "A" && !verbs.contains(next)) || (letter == "I" && next != "is")
     return letter.isUppercase && (isOption || !isArticle)
   }
 
@@ -139,16 +139,15 @@ private struct LetteredReply {
       switch words[before] {
       case .letter:
         // `the answer is A or B`
-        let isJoined = before == place - 1 || before == place - 2 && isJoint(place - 1)
+        let isJoined = before == place - 1 || (before == place - 2 && isJoint(place - 1))
         return isJoined && isStated(before)
       case .mark(let mark) where ".!?;。！？；".contains(mark): return false
       case .mark, .lineEnd: continue
       case .word(let word):
         if isNegation(word) || near == 4 { return false }
         let isAdjacent = before == place - 1
-        if isOne(words[before], of: answers) || !isAdjacent && isOne(words[before], of: options) {
-          return true
-        }
+        if isOne(words[before], of: answers) { return true }
+        if !isAdjacent, isOne(words[before], of: options) { return true }
         near += 1
       }
     }

@@ -1,5 +1,5 @@
-public import Datasets
-import Distillation
+public import ComdDatasets
+import ComdDistillation
 
 /// The grade of a reply.
 public enum Grade: Hashable, Sendable {
@@ -34,7 +34,8 @@ public func saysYes(_ reply: String) -> Bool? {
   let words = normalised(reply).split(separator: " ")
   if words.first == "yes" { return true }
   if words.first == "no" { return false }
-  let (yes, no) = (words.contains("yes"), words.contains("no"))
+  let yes = words.contains("yes")
+  let no = words.contains("no")
   return yes == no ? nil : yes
 }
 

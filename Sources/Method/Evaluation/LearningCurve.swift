@@ -16,7 +16,8 @@ public func agreementAfterDoubling(_ curve: [(answers: Int, agreement: Double)])
   let xs = points.map { log(Double($0.answers)) }
   let ys = points.map { log(max(0.001, 1 - $0.agreement)) }
   let mean = xs.reduce(0, +) / Double(xs.count)
-  var (covariance, variance) = (0.0, 0.0)
+  var covariance = 0.0
+  var variance = 0.0
   for (x, y) in zip(xs, ys) {
     covariance += (x - mean) * y
     variance += (x - mean) * (x - mean)

@@ -1,6 +1,6 @@
-public import Datasets
-import Distillation
-import Domain
+public import ComdDatasets
+import ComdDistillation
+import ComdDomain
 
 /// Converts an answer from an instruction file to ground truth; nil if it is too long for string
 /// matching.

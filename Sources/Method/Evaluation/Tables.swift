@@ -1,5 +1,5 @@
-import Datasets
-public import Domain
+import ComdDatasets
+public import ComdDomain
 
 /// A table of accuracies in percent with two decimals: one row per score, with the `Average` over
 /// all items in the last column. A column without items shows a dash.

@@ -1,5 +1,5 @@
-public import Datasets
-import Distillation
+public import ComdDatasets
+import ComdDistillation
 
 /// The grades of all replies to an evaluation set.
 ///
@@ -108,7 +108,10 @@ public struct YesNoScores: Hashable, Sendable {
 
   /// - Returns: nil unless every item is a yes-or-no question.
   public init?(_ replies: [String?], to items: [EvaluationItem]) {
-    var (right, said, asked, total) = (0, 0, 0, 0)
+    var right = 0
+    var said = 0
+    var asked = 0
+    var total = 0
     var byCategory: [String: [[FileName]: [Bool]]] = [:]
     for (item, reply) in zip(items, replies) {
       guard case .yesNo(let isYes) = item.expected else { return nil }

@@ -1,4 +1,4 @@
-public import Kernels
+public import ComdKernels
 
 /// Cross-validates a probe twice: with blocks of related images left out together, and with random
 /// folds of the same sizes. If the images are independent, the two differ only by chance.
@@ -9,7 +9,8 @@ public struct BlockedValidation {
   /// where related images are trained on, and with its block left out.
   public typealias Agreements = [(related: Bool, unrelated: Bool)]
 
-  /// More would take long, and a gap that matters shows on these.
+  /// The most images that are compared. More would take long, and a gap that matters shows on
+  /// these.
   public static let imagesMax = 1_000
   private static let foldsMax = 5
 
@@ -30,13 +31,18 @@ public struct BlockedValidation {
 
   /// Leaves out whole folders.
   ///
-  /// - Parameter folders: of each image.
+  /// - Parameter folders: the folder of each image.
   public func acrossFolders(_ folders: [String]) -> Agreements {
     let members = Dictionary(grouping: features.indices) { folders[$0] }
     let majorities = members.mapValues { majorityClasses(of: $0) }
     // Folders of one class go to different folds, so that the class is left in the others.
     let order = members.keys.sorted { a, b in
-      (majorities[a]?.first?.index ?? -1, a) < (majorities[b]?.first?.index ?? -1, b)
+      switch (majorities[a]?.first?.index, majorities[b]?.first?.index) {
+      case (let first?, let second?) where first != second: first < second
+      case (nil, _?): true
+      case (_?, nil): false
+      default: a < b
+      }
     }
     var folds = [Int](repeating: 0, count: features.count)
     var isInClassFolder = [Bool](repeating: false, count: features.count)
@@ -54,7 +60,7 @@ public struct BlockedValidation {
 
   /// Leaves out a fifth of each answer's images, with consecutive names.
   ///
-  /// - Parameter names: of each image.
+  /// - Parameter names: the file name of each image.
   public func acrossSeries(_ names: [String]) -> Agreements {
     let byAnswer = Dictionary(grouping: features.indices) { targets.classes[$0] }
     var folds = [Int](repeating: 0, count: features.count)
@@ -95,7 +101,8 @@ public struct BlockedValidation {
     let inAll = classCounts(of: Array(features.indices))
     let inFold = Dictionary(grouping: features.indices) { folds[$0] }.mapValues(classCounts)
     let compared = candidates.filter { image in
-      classes(of: image).allSatisfy { 3 * (inFold[folds[image]]?[$0] ?? 0) <= 2 * (inAll[$0] ?? 0) }
+      let inOwnFold = inFold[folds[image], default: [:]]
+      return classes(of: image).allSatisfy { 3 * (inOwnFold[$0] ?? 0) <= 2 * (inAll[$0] ?? 0) }
     }
     guard 4 * compared.count >= features.count else { return [] }
     // The images are in random order, so the same folds in sorted order are random ones.
@@ -110,14 +117,14 @@ public struct BlockedValidation {
     for fold in Set(folds) {
       let held = features.indices.filter { folds[$0] == fold }
       let rest = features.indices.filter { folds[$0] != fold }
-      let (weight, bias) = probe.fit(
+      let fitted = probe.fit(
         rest.map { features[$0] }, targets.restricted(to: rest), on: compute)
-      let heads = Matrix(rows: bias.count, columns: probe.columns.count)
-      heads.values.copy(from: weight)
+      let heads = Matrix(rows: fitted.bias.count, columns: probe.columns.count)
+      heads.values.copy(from: fitted.weight)
       let scores = Matrix(held.map { features[$0] }, columns: probe.columns)
-        .times(heads, transposing: (false, true), on: compute)
+        .times(heads, transposing: .right, on: compute)
       for (row, image) in held.enumerated() {
-        let logits = zip(scores[row].array, bias.array).map { $0 + $1 }
+        let logits = zip(scores[row].array, fitted.bias.array).map { $0 + $1 }
         agrees[image] = zip(targets.ranges, targets.classes[image]).allSatisfy { range, answer in
           logits[range.lowerBound + answer] == logits[range].max()
         }

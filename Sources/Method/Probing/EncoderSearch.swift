@@ -12,16 +12,20 @@ public struct EncoderSearch: Sendable {
     public var levels: ClosedRange<Int>
     /// FLOPs for one image. Unlike a measured speed, they make the choice reproducible.
     public var operations: Double
-    /// See `LinearProbe`.
+    /// For each image, the fraction of the heads whose leave-one-out prediction is the answer.
     public var credits: [Double]
+    /// The error rate that better features could remove.
     public var reducibleError: Double
 
     public init(
       encoder: Int, levels: ClosedRange<Int>, operations: Double, credits: [Double],
       reducibleError: Double
     ) {
-      (self.encoder, self.levels, self.operations) = (encoder, levels, operations)
-      (self.credits, self.reducibleError) = (credits, reducibleError)
+      self.encoder = encoder
+      self.levels = levels
+      self.operations = operations
+      self.credits = credits
+      self.reducibleError = reducibleError
     }
 
     public var agreement: Double { credits.reduce(0, +) / Double(credits.count) }
@@ -34,7 +38,7 @@ public struct EncoderSearch: Sendable {
   }
 
   static let pilotImages = 250
-  /// More would take long, and hardly change a comparison.
+  /// The most images of a trial. More would take long, and hardly change a comparison.
   public static let imagesMax = 2_000
   /// A loss of agreement is accepted if it is within its standard error, clamped to this range.
   static let tolerance = 0.005...0.01
@@ -42,22 +46,29 @@ public struct EncoderSearch: Sendable {
   private let images: Int
   private let pilot: Int
   private let families: [String]
-  /// By encoder; empty until it has been evaluated.
+  /// For each encoder, its trials on the pilot's images and on all images. A list is empty until
+  /// the encoder has been evaluated on those.
   private var pilots: [[Trial]]
   private var finals: [[Trial]]
 
-  /// - Parameter families: of each encoder. They are tried in order, so the cheapest comes first.
+  /// - Parameter families: the family of each encoder. The encoders are tried in order, so the
+  ///   cheapest comes first.
   public init(families: [String], images: Int) {
-    (self.families, self.images) = (families, min(images, Self.imagesMax))
-    pilot = families.count > 1 && 2 * images > 3 * Self.pilotImages ? Self.pilotImages : images
+    self.families = families
+    self.images = min(images, Self.imagesMax)
+    let isPilotWorthwhile = families.count > 1 && 2 * images > 3 * Self.pilotImages
+    pilot = isPilotWorthwhile ? Self.pilotImages : images
     pilots = Array(repeating: [], count: families.count)
     finals = pilots
   }
 
-  /// Of each encoder that was tried, the trials on the most images.
+  /// The trials of every encoder that was tried, each on the most images that it has got.
   public var trials: [Trial] { zip(pilots, finals).flatMap { $1.isEmpty ? $0 : $1 } }
 
-  /// - Parameter trials: of one encoder, as the last step has asked for; not empty.
+  /// Records the result of the last step.
+  ///
+  /// - Parameter trials: one for each depth of the encoder that the step has named, and at least
+  ///   one.
   public mutating func record(_ trials: [Trial]) {
     let encoder = trials[0].encoder
     if pilots[encoder].isEmpty { pilots[encoder] = trials }
@@ -73,18 +84,21 @@ public struct EncoderSearch: Sendable {
       if pilots[encoder].isEmpty { return .evaluate(encoder: encoder, images: min(pilot, images)) }
       if suffices(pilots[encoder]) { return .evaluate(encoder: encoder, images: images) }
     }
-    let leader = best(pilots.joined())
-    let open = pilots.indices.first { encoder in
-      finals[encoder].isEmpty
-        && pilots[encoder].contains { trial in
-          // A slower one has to be better, and a faster one not much worse, within a one-sided
-          // 90 % bound.
-          let (gain, error) = difference(trial, from: leader)
-          let needed = Self.tolerance.lowerBound * (trial.operations > leader.operations ? 1 : -1)
-          return gain + 1.28 * error >= needed
-        }
+    let leader = Self.best(pilots.joined())
+    let contender = pilots.indices.first { encoder in
+      finals[encoder].isEmpty && pilots[encoder].contains { mayReplace(leader, with: $0) }
     }
-    return open.map { .evaluate(encoder: $0, images: images) } ?? .choose(choice)
+    guard let contender else { return .choose(choice) }
+    return .evaluate(encoder: contender, images: images)
+  }
+
+  /// Whether a trial may still be chosen instead of the leader. A slower one has to be better, and
+  /// a faster one not much worse, within a one-sided 90 % bound.
+  private func mayReplace(_ leader: Trial, with trial: Trial) -> Bool {
+    let gain = Self.difference(trial, from: leader)
+    let isSlower = trial.operations > leader.operations
+    let neededGain = isSlower ? Self.tolerance.lowerBound : -Self.tolerance.lowerBound
+    return gain.mean + 1.28 * gain.error >= neededGain
   }
 
   /// Whether an encoder is not worth a pilot, because its smaller relatives make more than twice
@@ -92,26 +106,28 @@ public struct EncoderSearch: Sendable {
   private func isHopeless(_ encoder: Int) -> Bool {
     let relatives = pilots.joined().filter { families[$0.encoder] == families[encoder] }
     guard pilots[encoder].isEmpty, !relatives.isEmpty else { return false }
-    let (own, least) = (1 - best(relatives).agreement, 1 - best(pilots.joined()).agreement)
+    let own = 1 - Self.best(relatives).agreement
+    let least = 1 - Self.best(pilots.joined()).agreement
     return own > least + max(least, 0.05)
   }
 
-  private var choice: Trial { choice(among: Array(finals.joined())) }
+  private var choice: Trial { Self.choice(among: Array(finals.joined())) }
 
-  /// Of two that are equally fast, the one with fewer feature layers comes first: it may have a
-  /// class in `transformers`.
+  /// Chooses the fastest trial that is as good as the best. Of two that are equally fast, the one
+  /// with fewer feature layers is chosen, because it may have a class in `transformers`.
   ///
-  /// - Parameter trials: on the same images; not empty.
-  public func choice(among trials: [Trial]) -> Trial {
+  /// - Parameter trials: at least one trial, and all on the same images.
+  public static func choice(among trials: [Trial]) -> Trial {
     let best = best(trials)
     let good = trials.filter { trial in
-      let (gain, error) = difference(trial, from: best)
-      return -gain <= min(max(error, Self.tolerance.lowerBound), Self.tolerance.upperBound)
+      let gain = difference(trial, from: best)
+      let acceptedLoss = min(max(gain.error, Self.tolerance.lowerBound), Self.tolerance.upperBound)
+      return -gain.mean <= acceptedLoss
     }
     return good.min { ($0.operations, $0.levels.count) < ($1.operations, $1.levels.count) } ?? best
   }
 
-  private func best(_ trials: some Sequence<Trial>) -> Trial {
+  private static func best(_ trials: some Sequence<Trial>) -> Trial {
     guard let best = trials.max(by: { $0.agreement < $1.agreement }) else {
       preconditionFailure("an encoder has been evaluated")
     }
@@ -119,10 +135,13 @@ public struct EncoderSearch: Sendable {
   }
 
   /// The mean of the paired differences, and its standard error.
-  private func difference(_ trial: Trial, from other: Trial) -> (mean: Double, error: Double) {
+  private static func difference(_ trial: Trial, from other: Trial)
+    -> (mean: Double, error: Double)
+  {
     let differences = zip(trial.credits, other.credits).map(-)
     let count = Double(differences.count)
     let mean = differences.reduce(0, +) / count
-    return (mean, differences.reduce(0) { $0 + ($1 - mean) * ($1 - mean) }.squareRoot() / count)
+    let squares = differences.reduce(0) { $0 + ($1 - mean) * ($1 - mean) }
+    return (mean, squares.squareRoot() / count)
   }
 }

@@ -1,5 +1,5 @@
 import Foundation
-public import Kernels
+public import ComdKernels
 
 /// What a classifier is to learn about some images.
 public struct ProbeTargets: Sendable {
@@ -7,11 +7,12 @@ public struct ProbeTargets: Sendable {
   public let sizes: [Int]
   /// (images, heads): the class of each answer.
   public let classes: [[Int]]
-  /// (images, classes of all heads), each: one-hot, then the teacher's probabilities if it has any.
+  /// The regression targets, each of shape (images, classes of all heads). The first is one-hot. If
+  /// the teacher has given probabilities, a second one has those.
   let encodings: [[[Float]]]
-  /// The classes of each head among those of all.
+  /// For each head, the range of its classes among the classes of all heads.
   let ranges: [Range<Int>]
-  /// For each head, the examples of each class.
+  /// For each head, the number of examples of each class.
   let counts: [[Int]]
 
   /// - Parameter probabilities: for each image, the teacher's for all classes, or none.
@@ -23,7 +24,8 @@ public struct ProbeTargets: Sendable {
       return row
     }
     let soft = zip(probabilities, oneHot).map { $0.count == $1.count ? $0 : $1 }
-    (self.sizes, self.classes) = (sizes, classes)
+    self.sizes = sizes
+    self.classes = classes
     encodings = soft == oneHot ? [oneHot] : [oneHot, soft]
     ranges = zip(starts, sizes).map { $0..<$0 + $1 }
     counts = sizes.enumerated().map { head, size in
@@ -53,12 +55,13 @@ public struct LinearProbe: Sendable {
     var lambda: Float
     /// An index into `ProbeTargets.encodings`.
     var encoding: Int
-    var calibration: Calibration
+    var scaling: TemperatureScaling
     /// For each image, whether the most probable class is the answer's.
     var agrees: [Bool]
   }
 
-  /// Relative to the mean squared norm of an image's standardized features, which is 1.
+  /// The strengths of regularization that are tried. They are relative to the mean squared norm of
+  /// an image's standardized features, which is 1.
   static let lambdas: [Float] = [0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30]
 
   /// Regularization shrinks a class's scores the more, the fewer examples it has. This factor
@@ -67,7 +70,7 @@ public struct LinearProbe: Sendable {
     min(2, 1 + 3 * Double(lambda) / Double(max(1, examples)))
   }
 
-  /// The features that it reads.
+  /// The range of the features that the heads read.
   public let columns: Range<Int>
   let heads: [Head]
 
@@ -77,8 +80,9 @@ public struct LinearProbe: Sendable {
   public init(
     _ features: [[Float]], columns: Range<Int>, _ targets: ProbeTargets, on compute: Compute
   ) {
-    let (x, count) = (Standardized(features, columns, on: compute).values, features.count)
-    let kernel = x.times(x, transposing: (false, true), on: compute)
+    let x = Standardized(features, columns, on: compute).values
+    let count = features.count
+    let kernel = x.times(x, transposing: .right, on: compute)
     var best = [Head?](repeating: nil, count: targets.sizes.count)
     for lambda in Self.lambdas {
       let factor = kernel.inverseFactor(adding: lambda, on: compute)
@@ -91,22 +95,27 @@ public struct LinearProbe: Sendable {
         _ = y.center(on: compute)
         let dual = factor.solving(y, on: compute)
         for (index, range) in targets.ranges.enumerated() {
-          let (classes, counts) = (targets.classes.map { $0[index] }, targets.counts[index])
+          let classes = targets.classes.map { $0[index] }
+          let counts = targets.counts[index]
           let scores = (0..<count).map { image in
-            range.enumerated().map { own, column in
-              (Double(rows[image][column]) - Double(dual[image][column]) / divisors[image])
-                * Self.gain(examples: counts[own] - (own == classes[image] ? 1 : 0), lambda)
+            range.enumerated().map { own, column -> Double in
+              let residual = Double(dual[image][column]) / divisors[image]
+              let leaveOneOut = Double(rows[image][column]) - residual
+              let otherExamples = counts[own] - (own == classes[image] ? 1 : 0)
+              return leaveOneOut * Self.gain(examples: otherExamples, lambda)
             }
           }
-          let calibration = Calibration(scores, classes)
-          guard calibration.loss < best[index]?.calibration.loss ?? .infinity else { continue }
+          let scaling = TemperatureScaling(scores, classes)
+          let bestLoss = best[index]?.scaling.loss ?? .infinity
+          guard scaling.loss < bestLoss else { continue }
           best[index] = Head(
-            lambda: lambda, encoding: encoding, calibration: calibration,
+            lambda: lambda, encoding: encoding, scaling: scaling,
             agrees: zip(scores, classes).map { $0[$1] == $0.max() })
         }
       }
     }
-    (self.columns, heads) = (columns, best.compactMap(\.self))
+    self.columns = columns
+    heads = best.compactMap(\.self)
   }
 
   /// For each image, the fraction of the heads whose leave-one-out prediction is the answer.
@@ -116,13 +125,14 @@ public struct LinearProbe: Sendable {
     }
   }
 
-  /// The error rate that better features could remove: without that of the answers themselves.
+  /// The error rate that better features could remove. It excludes the errors of the answers
+  /// themselves.
   public var reducibleError: Double {
-    heads.reduce(0) { $0 + $1.calibration.uncertainty } / Double(heads.count)
+    heads.reduce(0) { $0 + $1.scaling.uncertainty } / Double(heads.count)
   }
 
   /// For each head, the estimated fraction of the answers that are random.
-  public var noise: [Double] { heads.map(\.calibration.noise) }
+  public var noise: [Double] { heads.map(\.scaling.noise) }
 
   /// Fits the heads with these settings, to any number of images.
   ///
@@ -132,26 +142,28 @@ public struct LinearProbe: Sendable {
   ) {
     let input = Standardized(features, columns, on: compute)
     // The dual has an equation for each image, the primal one for each feature.
-    let (x, isDual) = (input.values, features.count <= columns.count)
-    let system = x.times(x, transposing: (!isDual, isDual), on: compute)
+    let x = input.values
+    let isDual = features.count <= columns.count
+    let system = x.times(x, transposing: isDual ? .right : .left, on: compute)
     let weight = Matrix(rows: targets.sizes.reduce(0, +), columns: columns.count)
     let bias = FloatBuffer(zeros: weight.rows)
     for lambda in Self.lambdas where heads.contains(where: { $0.lambda == lambda }) {
       let factor = system.inverseFactor(adding: lambda, on: compute)
       for (index, head) in heads.enumerated() where head.lambda == lambda {
-        let (range, counts) = (targets.ranges[index], targets.counts[index])
+        let range = targets.ranges[index]
+        let counts = targets.counts[index]
         // These images may have no probabilities, although those that chose the settings had.
         let encoding = min(head.encoding, targets.encodings.count - 1)
         let y = Matrix(targets.encodings[encoding], columns: range)
         let frequencies = y.center(on: compute)
         func correlate(_ y: Matrix) -> Matrix {
-          x.times(y, transposing: (true, false), on: compute)
+          x.times(y, transposing: .left, on: compute)
         }
         let solution =
           isDual
           ? correlate(factor.solving(y, on: compute)) : factor.solving(correlate(y), on: compute)
         for (own, row) in range.enumerated() {
-          let scale = head.calibration.scale * Self.gain(examples: counts[own], lambda)
+          let scale = head.scaling.scale * Self.gain(examples: counts[own], lambda)
           var offset = Double(frequencies[own])
           for column in 0..<columns.count {
             let coefficient = Double(solution[column][own] * input.scales[column])
@@ -177,8 +189,9 @@ struct Standardized {
     values = Matrix(features, columns: columns)
     means = values.center(on: compute)
     // A feature that hardly varies is not magnified.
-    scales = values.columnSquares.map {
-      Float(1 / (($0 / Double(features.count) + 1e-6) * Double(columns.count)).squareRoot())
+    scales = values.columnSquares.map { squares in
+      let variance = squares / Double(features.count) + 1e-6
+      return Float(1 / (variance * Double(columns.count)).squareRoot())
     }
     let factors = FloatBuffer(scales)
     layerScale(into: values.values, values.values, scales: factors, on: compute)
@@ -191,7 +204,7 @@ struct Standardized {
 /// from the frequencies of the classes. So wrong answers do not make the head unsure of every
 /// image.
 /// - Source: temperature scaling, Guo et al. 2017; the noise model of Sukhbaatar et al. 2015.
-struct Calibration: Sendable {
+struct TemperatureScaling: Sendable {
   private(set) var scale = 1.0
   /// The mean negative log likelihood of the answers, in nats.
   private(set) var loss = Double.infinity
@@ -200,16 +213,19 @@ struct Calibration: Sendable {
   /// The probability that an answer is noise.
   private(set) var noise = 0.0
 
-  /// From 1.5 to 100. A grid, so that no machine's rounding of `exp` reaches the weights.
+  /// The factors that are tried, from 1.5 to 100. They are a fixed grid, so that no machine's
+  /// rounding of `exp` reaches the weights.
   private static let scales = Array(sequence(first: 1.5) { $0 * 1.25 }.prefix(20))
 
   /// - Parameter scores: (images, classes), from a model that has not seen the image.
   init(_ scores: [[Double]], _ classes: [Int]) {
     let count = Double(classes.count)
     let frequencies = classes.reduce(into: [Int: Double]()) { $0[$1, default: 0] += 1 / count }
-    let (priors, tops) = (classes.map { frequencies[$0] ?? 0 }, scores.map { $0.max() ?? 0 })
+    let priors = classes.map { frequencies[$0] ?? 0 }
+    let tops = scores.map { $0.max() ?? 0 }
     for scale in Self.scales {
-      let sums = zip(scores, tops).map { row, top in row.reduce(0) { $0 + exp(scale * ($1 - top)) }
+      let sums = zip(scores, tops).map { row, top in
+        row.reduce(0) { sum, score in sum + exp(scale * (score - top)) }
       }
       let likelihoods = scores.indices.map {
         exp(scale * (scores[$0][classes[$0]] - tops[$0])) / sums[$0]
@@ -218,15 +234,21 @@ struct Calibration: Sendable {
       // Expectation maximization. Half an answer of noise keeps the likelihood of an outlier
       // finite.
       for _ in 0..<15 {
-        let noisy = zip(likelihoods, priors).reduce(0.5) {
-          $0 + noise * $1.1 / (noise * $1.1 + (1 - noise) * $1.0)
+        var noisyAnswers = 0.5
+        for (likelihood, prior) in zip(likelihoods, priors) {
+          noisyAnswers += noise * prior / (noise * prior + (1 - noise) * likelihood)
         }
-        noise = min(0.5, noisy / (count + 1))
+        noise = min(0.5, noisyAnswers / (count + 1))
       }
-      let loss =
-        zip(likelihoods, priors).reduce(0) { $0 - log(noise * $1.1 + (1 - noise) * $1.0) } / count
+      var totalLoss = 0.0
+      for (likelihood, prior) in zip(likelihoods, priors) {
+        totalLoss -= log(noise * prior + (1 - noise) * likelihood)
+      }
+      let loss = totalLoss / count
       guard loss < self.loss else { continue }
-      (self.scale, self.loss, self.noise) = (scale, loss, noise)
+      self.scale = scale
+      self.loss = loss
+      self.noise = noise
       uncertainty = sums.reduce(0) { $0 + 1 - 1 / $1 } / count
     }
   }

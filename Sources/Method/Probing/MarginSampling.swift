@@ -1,5 +1,5 @@
 import Foundation
-public import Kernels
+public import ComdKernels
 
 /// How unsure a classifier is of an image.
 public struct Uncertainty: Sendable {
@@ -15,7 +15,9 @@ public struct Uncertainty: Sendable {
     let ranked = logprobs.map { $0.sorted(by: >) }
     margin = ranked.filter { $0.count > 1 }.map { $0[0] - $0[1] }.min() ?? .infinity
     // A random answer is sometimes the same.
-    let agreements = zip(ranked, noise).map { (1 - $1) * exp($0[0]) + $1 / Double($0.count) }
+    let agreements = zip(ranked, noise).map { logprobs, noise in
+      (1 - noise) * exp(logprobs[0]) + noise / Double(logprobs.count)
+    }
     error = Float(1 - agreements.reduce(1, *))
   }
 }
@@ -36,11 +38,12 @@ public func diverseSample(_ count: Int, margins: [Double], features: [[Float]], 
 {
   guard let first = features.first else { return [] }
   let x = Standardized(features, first.indices, on: compute).values
-  let products = x.times(x, transposing: (false, true), on: compute)
+  let products = x.times(x, transposing: .right, on: compute)
   let squares = features.indices.map { max(1e-12, Double(products[$0][$0])) }
-  // Rounded, so that no machine's `exp` decides.
+  // The odds are rounded, so that no machine's `exp` decides.
   let odds = margins.map { (exp(-min(10, $0)) * 1e6).rounded() }
-  var (chosen, gains) = ([Int](), odds)
+  var chosen = [Int]()
+  var gains = odds
   while chosen.count < min(count, features.count) {
     let best = gains.indices.reduce(0) { gains[$1] > gains[$0] ? $1 : $0 }
     chosen.append(best)
@@ -48,7 +51,8 @@ public func diverseSample(_ count: Int, margins: [Double], features: [[Float]], 
       let similarity = pow(max(0, Double(product)), 2) / (squares[best] * squares[index])
       gains[index] = min(gains[index], odds[index] * max(0, 1 - similarity))
     }
-    gains[best] = -1
+    // No other gain is negative, so this image is not chosen again.
+    gains[best] = -.infinity
   }
   return chosen
 }

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// A row-major matrix. Its products are those of the kernels: bit-identical on every machine.
 struct Matrix {
@@ -7,7 +7,9 @@ struct Matrix {
   let values: FloatBuffer
 
   init(rows: Int, columns: Int) {
-    (self.rows, self.columns, values) = (rows, columns, FloatBuffer(zeros: rows * columns))
+    self.rows = rows
+    self.columns = columns
+    values = FloatBuffer(zeros: rows * columns)
   }
 
   /// - Parameter columns: the part of each row that is taken.
@@ -30,15 +32,23 @@ struct Matrix {
     }
   }
 
-  /// The product with another matrix; either may be transposed first.
-  func times(_ other: Matrix, transposing: (Bool, Bool) = (false, false), on compute: Compute)
-    -> Matrix
+  /// One of the two factors of a product.
+  enum Factor {
+    case left, right
+  }
+
+  /// The product with another matrix, which is the right factor.
+  ///
+  /// - Parameter transposed: the factor that is transposed first, if there is one.
+  func times(_ other: Matrix, transposing transposed: Factor? = nil, on compute: Compute) -> Matrix
   {
+    let transposesLeft = transposed == .left
+    let transposesRight = transposed == .right
     let product = Matrix(
-      rows: transposing.0 ? columns : rows, columns: transposing.1 ? other.rows : other.columns)
+      rows: transposesLeft ? columns : rows, columns: transposesRight ? other.rows : other.columns)
     let shape = MatMulShape(
-      m: product.rows, n: product.columns, k: transposing.0 ? rows : columns,
-      transposeA: transposing.0, transposeB: transposing.1)
+      m: product.rows, n: product.columns, k: transposesLeft ? rows : columns,
+      transposeA: transposesLeft, transposeB: transposesRight)
     matmul(into: product.values, values, other.values, shape, on: compute)
     return product
   }
@@ -73,22 +83,24 @@ struct Matrix {
       factor.values[0] = 1 / (max(0, values[0]) + lambda).squareRoot()
       return factor
     }
-    let (top, bottom) = (0..<rows / 2, rows / 2..<rows)
+    let top = 0..<rows / 2
+    let bottom = rows / 2..<rows
     let first = self[top, top].inverseFactor(adding: lambda, on: compute)
-    let below = self[bottom, top].times(first, transposing: (false, true), on: compute)
-    let (rest, explained) = (
-      self[bottom, bottom], below.times(below, transposing: (false, true), on: compute)
-    )
+    let below = self[bottom, top].times(first, transposing: .right, on: compute)
+    let rest = self[bottom, bottom]
+    let explained = below.times(below, transposing: .right, on: compute)
     addScaled(into: rest.values, explained.values, by: -1, on: compute)
     let second = rest.inverseFactor(adding: lambda, on: compute)
     let corner = second.times(below.times(first, on: compute), on: compute)
     scale(corner.values, by: -1, on: compute)
-    (factor[top, top], factor[bottom, top], factor[bottom, bottom]) = (first, corner, second)
+    factor[top, top] = first
+    factor[bottom, top] = corner
+    factor[bottom, bottom] = second
     return factor
   }
 
   /// (A + λI)⁻¹ times another matrix, if this is the `inverseFactor` of A.
   func solving(_ other: Matrix, on compute: Compute) -> Matrix {
-    times(times(other, on: compute), transposing: (true, false), on: compute)
+    times(times(other, on: compute), transposing: .left, on: compute)
   }
 }

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 import Foundation
 
 /// A sign that the validation set flatters the student: it agrees clearly more often on images that
@@ -22,7 +22,7 @@ public struct AgreementGap: Codable, Equatable, Sendable {
   public var related: Verdict.Proportion
   public var unrelated: Verdict.Proportion
 
-  /// From two cross-validations of the same images; nil unless the gap is clear.
+  /// Compares two cross-validations of the same images, and returns nil unless the gap is clear.
   ///
   /// - Parameter agreements: for each image, whether its prediction agrees if related images are
   ///   trained on, and whether it does if they are left out.
@@ -39,9 +39,11 @@ public struct AgreementGap: Codable, Equatable, Sendable {
     unrelated = Verdict.Proportion(count: agreements.count { $0.unrelated }, total: count)
   }
 
-  /// From the validation set; nil unless the gap is clear.
+  /// Compares the validation images that look like a training image with the other ones, and
+  /// returns nil unless the gap is clear.
   ///
-  /// - Parameter neighbored: see `TaskSampler.neighbored(in:)`.
+  /// - Parameter neighbored: the validation images that look like a training image, from
+  ///   `DrawnSplit.findNeighbored()`.
   public init?(_ task: ImageTask, _ answers: [EvaluatedImage], neighbored: Set<Digest>) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
     let task = task.knowingWords(of: rows.compactMap(\.teacher))
@@ -61,7 +63,7 @@ public struct AgreementGap: Codable, Equatable, Sendable {
   /// Whether the student misses the target on unrelated images, so that its verdict is in doubt.
   func undermines(target: Double) -> Bool { unrelated.interval.upperBound < target }
 
-  /// Both figures, and what to do.
+  /// A warning that states both agreements, and says what the user can do.
   var sentence: String {
     let high = String(format: "%.1f %%", 100 * related.value)
     let low = String(format: "%.1f %%", 100 * unrelated.value)

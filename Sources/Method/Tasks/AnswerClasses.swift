@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// The classes that a task's answers belong to: a choice, the value of each field, and each tag.
 /// A total hides a rare class that the student has not learned, so each is checked by itself.
@@ -7,6 +7,20 @@ struct AnswerClasses {
   struct Pair: Hashable {
     var expected: String
     var given: String?
+  }
+
+  /// The answers about an image on which a person has decided.
+  struct LabeledAnswers {
+    var teacher: String?
+    var student: String?
+    var label: String
+  }
+
+  /// The recall or the precision of a class, and the number of images that it is measured on.
+  private struct Rate {
+    var name: String
+    var kind: WeakClass.Kind
+    var total: Int
   }
 
   private let task: ImageTask
@@ -57,24 +71,24 @@ struct AnswerClasses {
       for name in wanted.intersection(found) { both[name, default: 0] += images }
     }
     // A choice that is given falsely shows as another one that is missed, but a tag does not.
-    let totals: [(kind: WeakClass.Kind, name: String, total: Int)] =
-      expected.map { (.missed, $0.key, $0.value) }
-      + tags.map { (.falselyGiven, $0, given[$0] ?? 0) }
-    let tested = totals.filter { $0.total >= WeakClass.imagesMin }
-    let weak = tested.compactMap { kind, name, total in
-      WeakClass(name, kind, count: both[name] ?? 0, of: total, tests: tested.count)
+    let recalls = expected.map { Rate(name: $0.key, kind: .missed, total: $0.value) }
+    let precisions = tags.map { Rate(name: $0, kind: .falselyGiven, total: given[$0] ?? 0) }
+    let tested = (recalls + precisions).filter { $0.total >= WeakClass.imagesMin }
+    let weak = tested.compactMap { rate in
+      let correct = both[rate.name] ?? 0
+      return WeakClass(rate.name, rate.kind, count: correct, of: rate.total, tests: tested.count)
     }
     return weak.sorted { ($0.name, $0.kind.rawValue) < ($1.name, $1.kind.rawValue) }
   }
 
   /// The classes about which a person has sided with the student at least `imagesMin` more times
   /// than with the teacher. Disagreeing with the teacher about them is no weakness.
-  func cleared(by labeled: [(teacher: String?, student: String?, label: String)]) -> [String] {
+  func cleared(by labeled: [LabeledAnswers]) -> [String] {
     var leads: [String: Int] = [:]
-    for (teacher, student, label) in labeled where teacher != nil && teacher != student {
-      let given = classes(of: student)
-      let right = classes(of: label)
-      for name in given.symmetricDifference(classes(of: teacher)) {
+    for answers in labeled where answers.teacher != nil && answers.teacher != answers.student {
+      let given = classes(of: answers.student)
+      let right = classes(of: answers.label)
+      for name in given.symmetricDifference(classes(of: answers.teacher)) {
         leads[name, default: 0] += given.contains(name) == right.contains(name) ? 1 : -1
       }
     }
@@ -102,7 +116,7 @@ public struct WeakClass: Codable, Equatable, Sendable {
   /// The upper confidence bound on that rate, at 95 % for all classes together (Bonferroni).
   public var upperBound: Double
 
-  /// Nil if the class is not weak.
+  /// Returns nil if the class is not weak. `tests` is the number of rates that are tested together.
   fileprivate init?(_ name: String, _ kind: Kind, count: Int, of total: Int, tests: Int) {
     guard 3 * count < 2 * total else { return nil }
     self.name = name
@@ -126,7 +140,7 @@ public struct WeakClass: Codable, Equatable, Sendable {
       + sentence("The student often falsely gives", falselyGiven)
   }
 
-  /// A sentence that ends with the first of these names; none without a name.
+  /// Returns one sentence that ends with the first `namesMax` names, or none if there is no name.
   static func sentence(_ start: String, _ names: [String]) -> [String] {
     if names.isEmpty { return [] }
     let end = names.count > namesMax ? ", …." : "."

@@ -4,30 +4,44 @@ public struct Appearance: Hashable, Codable, Sendable {
   private var low: [Float]
   private var high: [Float]
 
-  /// What an image is called that lies below or above each range.
-  private static let words = [
-    ("are darker", "are brighter"), ("have less contrast", "have more contrast"),
-    ("are less red", "are redder"), ("are yellower", "are bluer"), ("are blurrier", "are noisier"),
-  ]
-  /// Differences below these are not worth a word, even if all images are the same in that respect.
-  private static let slack: [Float] = [4, 2, 3, 3, 0.02]
-
-  /// Nil for too few images.
-  public init?(_ images: [Thumbnail]) {
-    if images.count < 50 { return nil }
-    let columns = Self.words.indices.map { index in images.map { $0.appearance[index] }.sorted() }
-    let extreme = images.count / 100
-    (low, high) = (columns.map { $0[extreme] }, columns.map { $0[images.count - 1 - extreme] })
+  /// One entry of `Thumbnail.appearance`.
+  private struct Trait {
+    /// What a message says about images that lie below the range, and above it.
+    var below: String
+    var above: String
+    /// A smaller difference is not worth a message, even if all images are the same in this trait.
+    var tolerance: Float
   }
 
-  /// How at least half of these images differ, such as "are darker".
+  private static let traits = [
+    Trait(below: "are darker", above: "are brighter", tolerance: 4),
+    Trait(below: "have less contrast", above: "have more contrast", tolerance: 2),
+    Trait(below: "are less red", above: "are redder", tolerance: 3),
+    Trait(below: "are yellower", above: "are bluer", tolerance: 3),
+    Trait(below: "are blurrier", above: "are noisier", tolerance: 0.02),
+  ]
+
+  /// Measures the ranges, and returns nil if there are fewer than 50 images.
+  public init?(_ images: [Thumbnail]) {
+    if images.count < 50 { return nil }
+    let columns = Self.traits.indices.map { index in images.map { $0.appearance[index] }.sorted() }
+    let extreme = images.count / 100
+    low = columns.map { $0[extreme] }
+    high = columns.map { $0[images.count - 1 - extreme] }
+  }
+
+  /// Says how at least half of these images differ from the student's, such as "are darker".
   public func differences(of images: [Thumbnail]) -> [String] {
-    zip(low, high).prefix(Self.words.count).enumerated().compactMap { index, range in
-      let (values, slack) = (images.map { $0.appearance[index] }, Self.slack[index])
-      if 2 * values.count(where: { $0 < range.0 - slack }) >= values.count {
-        return Self.words[index].0
-      }
-      return 2 * values.count { $0 > range.1 + slack } >= values.count ? Self.words[index].1 : nil
+    // The ranges may have been read from a file, so their number is not trusted.
+    let traitCount = min(low.count, high.count, Self.traits.count)
+    return (0..<traitCount).compactMap { index in
+      let trait = Self.traits[index]
+      let values = images.map { $0.appearance[index] }
+      let countBelow = values.count { $0 < low[index] - trait.tolerance }
+      let countAbove = values.count { $0 > high[index] + trait.tolerance }
+      if 2 * countBelow >= values.count { return trait.below }
+      if 2 * countAbove >= values.count { return trait.above }
+      return nil
     }
   }
 }

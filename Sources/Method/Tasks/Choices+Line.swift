@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 extension Choices {
   /// Splits a list of names as a line of CSV: `sand, water, "snow, ice"`.

@@ -8,7 +8,8 @@ public struct Choices: Hashable, Sendable {
 
   public static let countRange = 2...1_000
 
-  /// A full correction favors the rarest words too much: see docs/predict.md.
+  /// The exponent of the prior. It is below 1 because a full correction favors the rarest words too
+  /// much (see docs/predict.md).
   static let priorStrength = 0.8
   /// A model that gives a class this probability is not corrected.
   static let certainty = 0.9
@@ -68,9 +69,10 @@ public struct Choices: Hashable, Sendable {
     let sum = weights.reduce(0, +)
     let raw = weights.map { $0 / sum }
     let best = raw.indices.reduce(0) { raw[$1] > raw[$0] ? $1 : $0 }
-    guard let prior, raw[best] < Self.certainty, !Self.meansNothing(names[best]),
-      prior[best] < pow(Self.certainty, Self.priorStrength)
-    else { return raw }
+    guard let prior else { return raw }
+    let isUnsure = raw[best] < Self.certainty
+    let isUnsureOfPriorImages = prior[best] < pow(Self.certainty, Self.priorStrength)
+    guard isUnsure, isUnsureOfPriorImages, !Self.meansNothing(names[best]) else { return raw }
     let corrected = zip(weights, prior).map(/)
     let total = corrected.reduce(0, +)
     return corrected.map { $0 / total }
@@ -87,7 +89,8 @@ public struct Choices: Hashable, Sendable {
     let rows = logprobs.filter(isDistribution).map { probabilities($0) }
     guard !rows.isEmpty, 2 * rows.count >= logprobs.count else { return nil }
     return names.indices.map { name in
-      exp(Self.priorStrength * rows.reduce(0) { $0 + log($1[name]) } / Double(rows.count))
+      let logSum = rows.reduce(0) { $0 + log($1[name]) }
+      return exp(Self.priorStrength * logSum / Double(rows.count))
     }
   }
 

@@ -1,25 +1,28 @@
-public import Domain
+public import ComdDomain
 
 /// How a classifier was chosen. It is `verdict.classifier` in `report.json`.
 public struct ClassifierReport: Codable, Equatable, Sendable {
   /// An encoder at one resolution and depth.
   public struct Trial: Codable, Equatable, Sendable {
-    /// As `--student` takes it: `MODEL:PIXELS:LAYERS`.
+    /// The encoder in the form that `--student` takes: `MODEL:PIXELS:LAYERS`.
     public var student: String
     /// Leave-one-out agreement with this many training answers, averaged over the fields.
     public var agreement: Double
     public var images: Int
-    /// For one image.
+    /// The cost of encoding one image.
     public var gigaflops: Double
-    /// Of one worker, with decoding. It is measured at the encoder's full depth, and scaled by
-    /// FLOPs to the others. Absent if no run has measured it.
+    /// The speed of one worker, including image decoding. It is measured at the encoder's full
+    /// depth, and scaled by FLOPs to the other depths. It is absent if no run has measured it.
     public var imagesPerSecond: Double?
 
     public init(
       student: String, agreement: Double, images: Int, gigaflops: Double, imagesPerSecond: Double?
     ) {
-      (self.student, self.agreement, self.images) = (student, agreement, images)
-      (self.gigaflops, self.imagesPerSecond) = (gigaflops, imagesPerSecond)
+      self.student = student
+      self.agreement = agreement
+      self.images = images
+      self.gigaflops = gigaflops
+      self.imagesPerSecond = imagesPerSecond
     }
   }
 
@@ -33,7 +36,10 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
   /// The start of a command that trains another student on the same answers.
   public var rerun = ""
 
-  public init(trials: [Trial], chosen: Trial) { (self.trials, self.chosen) = (trials, chosen) }
+  public init(trials: [Trial], chosen: Trial) {
+    self.trials = trials
+    self.chosen = chosen
+  }
 }
 
 /// Where a classifier with a frozen encoder finds its input among the features that a run has
@@ -42,12 +48,14 @@ public struct StoredFeatures: Hashable, Codable, Sendable {
   /// The feature extractor, and the number of its features.
   public var extractor: Digest
   public var count: Int
-  /// The first of them that the heads read.
+  /// The index of the first feature that the heads read.
   public var offset: Int
 
   private enum CodingKeys: String, CodingKey { case extractor, count, offset }
 
   public init(extractor: Digest, count: Int, offset: Int) {
-    (self.extractor, self.count, self.offset) = (extractor, count, offset)
+    self.extractor = extractor
+    self.count = count
+    self.offset = offset
   }
 }

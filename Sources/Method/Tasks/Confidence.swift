@@ -2,11 +2,12 @@ import Foundation
 
 /// How a student's confidence relates to its agreement with the teacher, on the validation set.
 public struct ConfidenceRecord: Hashable, Codable, Sendable {
-  /// `TaskAnswer.confidence` of the answers that agreed with the teacher's, and of the others.
+  /// The confidences of the answers that agreed with the teacher's, and those of the other answers.
   public var agreed: [Double]
   public var disagreed: [Double]
-  /// See `Verdict.Proportion`.
+  /// How many independent images the answers are worth, or nil if no two are in one group.
   public var effective: Double?
+  /// How many students were measured on these images, or nil for one. See `Verdict.Proportion`.
   public var students: Int?
 
   public var count: Int { agreed.count + disagreed.count }
@@ -14,7 +15,8 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// The bound on the agreement is one-sided, at this confidence level.
   private static let level = 0.9
 
-  /// Unless the validation set has lower ones, an answer of less confidence goes to the teacher.
+  /// An answer of less confidence than this always goes to the teacher, unless the validation set
+  /// has such answers.
   private static let floor = 0.5
 
   /// The fewest independent validation images that can show this agreement, even without a
@@ -31,13 +33,16 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// - Source: the exact binomial bound, Clopper and Pearson 1934.
   public func threshold(for agreement: Double) -> Double? {
     let weight = effective.map { $0 / Double(count) } ?? 1
-    let allowed = (0..<min(count, disagreed.count + 1)).prefix { errors in
-      betaCDF(agreement, weight * Double(count - errors), weight * Double(errors) + 1)
-        <= (1 - Self.level) / Double(students ?? 1)
-    }.last
-    guard let allowed else { return nil }
-    let lowest = disagreed.sorted(by: >).dropFirst(allowed).first?.nextUp ?? 0
-    return max(lowest, (agreed + disagreed).reduce(Self.floor, min))
+    let risk = (1 - Self.level) / Double(students ?? 1)
+    let tolerableCounts = (0..<min(count, disagreed.count + 1)).prefix { errors in
+      betaCDF(agreement, weight * Double(count - errors), weight * Double(errors) + 1) <= risk
+    }
+    guard let allowedErrors = tolerableCounts.last else { return nil }
+    // The most confident errors may stay. The teacher has to get the next one, and all below it.
+    let firstErrorToSend = disagreed.sorted(by: >).dropFirst(allowedErrors).first
+    let needed = firstErrorToSend?.nextUp ?? 0
+    let lowestKnown = (agreed + disagreed).reduce(Self.floor, min)
+    return max(needed, lowestKnown)
   }
 
   /// The fraction of the validation set whose confidence is below a threshold.
@@ -55,7 +60,7 @@ public struct PlattScaling: Hashable, Sendable {
   private var offset = 0.0
 
   private static let prior = 0.25
-  /// Keeps the order of the answers even where the confidence predicts nothing.
+  /// A positive slope keeps the order of the answers even where the confidence predicts nothing.
   private static let slopeMin = 0.01
 
   public init(_ record: ConfidenceRecord) {
@@ -65,9 +70,11 @@ public struct PlattScaling: Hashable, Sendable {
     let step = 0.25
     for _ in 0..<400 {
       for isSlope in [true, false] {
-        var (gradient, curvature) = (Self.prior * (isSlope ? slope - 1 : offset), Self.prior)
+        var gradient = Self.prior * (isSlope ? slope - 1 : offset)
+        var curvature = Self.prior
         for (x, y) in samples {
-          let (p, feature) = (sigmoid(slope * x + offset), isSlope ? x : 1)
+          let p = sigmoid(slope * x + offset)
+          let feature = isSlope ? x : 1
           gradient += (p - y) * feature
           curvature += p * (1 - p) * feature * feature
         }

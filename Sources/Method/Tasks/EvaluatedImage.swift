@@ -1,5 +1,5 @@
-import Distillation
-public import Domain
+import ComdDistillation
+public import ComdDomain
 
 /// All answers about one validation image, each nil if there is no valid one.
 public struct EvaluatedImage: Hashable, Sendable {
@@ -14,15 +14,18 @@ public struct EvaluatedImage: Hashable, Sendable {
 }
 
 extension ImageTask {
-  /// - Parameter field: of the schema; empty for the whole answer.
+  /// Whether two answers agree in one field. A missing answer agrees with nothing.
+  ///
+  /// - Parameter field: the field's path in the schema, which is empty for the whole answer.
   func agree(_ a: String?, _ b: String?, at field: [String] = []) -> Bool {
     guard let a, let b else { return false }
     if field.isEmpty { return agree(a, b) }
     return agree(value(of: a, at: field), value(of: b, at: field), at: root.member(at: field))
   }
 
-  /// Images that the teacher did not answer do not count; those that the student did not answer
-  /// count as disagreements without any confidence.
+  /// Collects the student's confidences on the validation set. Images that the teacher did not
+  /// answer do not count. Those that the student did not answer count as disagreements without any
+  /// confidence.
   public func confidenceRecord(_ answers: [EvaluatedImage], students: Int? = nil)
     -> ConfidenceRecord
   {
@@ -44,24 +47,27 @@ extension ImageTask {
     return rows.map { task.agree($0.student?.text, $0.teacher) }
   }
 
-  /// Whether to correct the teacher's choices by its prior: unless there are at least 20 human
-  /// labels that are not mere corrections of it, and it does not get more of them right.
+  /// Decides whether the teacher's choices are corrected by its prior.
+  ///
+  /// They are, unless human labels show that the correction does not help. That takes at least 20
+  /// labels, which must not be mere corrections of the teacher's mistakes.
   ///
   /// - Parameters:
   ///   - labeled: the teacher's replies about validation images, with their labels.
   ///   - unlabeled: the number of the other validation images.
-  /// - Returns: also the number of correct answers with and without it.
+  /// - Returns: the decision, and the number of correct answers with and without the prior.
   public func keepsPrior(
     _ prior: [Double], labeled: [(GenerationResult, String)], unlabeled: Int
   )
     -> (keeps: Bool, with: Int, without: Int)
   {
-    let correct = [prior, nil].map { prior in
-      labeled.count { answer(in: $0.0, prior: prior)?.text == $0.1 }
+    func correctAnswers(prior: [Double]?) -> Int {
+      labeled.count { reply, label in answer(in: reply, prior: prior)?.text == label }
     }
-    let canTell =
-      labeled.count >= 20
-      && !areCorrections(.init(count: correct[0], total: labeled.count), unlabeled: unlabeled)
-    return (!canTell || correct[0] > correct[1], correct[0], correct[1])
+    let withPrior = correctAnswers(prior: prior)
+    let withoutPrior = correctAnswers(prior: nil)
+    let accuracy = Verdict.Proportion(count: withPrior, total: labeled.count)
+    let canTell = labeled.count >= 20 && !areCorrections(accuracy, unlabeled: unlabeled)
+    return (!canTell || withPrior > withoutPrior, withPrior, withoutPrior)
   }
 }

@@ -1,5 +1,5 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
 /// Decides which images a fallback sends to the teacher, and checks that this keeps its agreement.
 ///
@@ -23,8 +23,8 @@ public struct FallbackAudit: Sendable {
     case fallen(errors: Int, of: Int)
     /// With the new threshold, the teacher gets this fraction of the images.
     case measured(share: Double)
-    /// The teacher corrects this fraction of all images, and did `usual` of the validation set. The
-    /// agreement may hold all the same. It is found once.
+    /// The teacher corrects this fraction of all images, while it corrected the fraction `usual` of
+    /// the validation set. The agreement may hold all the same. This is reported only once.
     case worse(corrected: Double, usual: Double)
   }
 
@@ -38,16 +38,25 @@ public struct FallbackAudit: Sendable {
   /// A raised threshold is measured again after this many sampled images: the cause may have gone.
   private static let auditsPerMeasurement = 150
 
-  private let (agreement, original): (Double, Double)
+  /// The agreement with the teacher that the fallback has to keep.
+  private let agreement: Double
+  /// The threshold that was chosen on the validation set.
+  private let originalThreshold: Double
   private let validation: ConfidenceRecord
   /// The last finished measurement, which replaces the validation set.
   private var measured: ConfidenceRecord?
   private var record: ConfidenceRecord { measured ?? validation }
-  /// The sample since the evidence was last zero, and since the last measurement.
-  private var (evidence, errors, recent, audits) = (0.0, 0, 0, 0)
+  /// The cumulative log-likelihood ratio in favor of a fall in agreement. It is never negative.
+  private var evidence = 0.0
+  /// The sampled images since the evidence was last zero, and the confident errors among them.
+  private var recent = 0
+  private var errors = 0
+  /// The sampled images since the last measurement.
+  private var audits = 0
+  /// The measurement that is in progress, if there is one.
   private var measurement: ConfidenceRecord?
-  /// All images so far, and the unsure ones that the teacher has corrected; nil once they have been
-  /// reported, or the threshold has been measured again.
+  /// Counts all images so far, and the unsure ones that the teacher has corrected. It becomes nil
+  /// once they have been reported, or the threshold has been measured again.
   private var corrections: Corrections? = Corrections()
 
   fileprivate struct Corrections: Codable, Sendable {
@@ -55,24 +64,30 @@ public struct FallbackAudit: Sendable {
     var count = 0
   }
 
-  /// Nil if the validation set is too small for this agreement.
+  /// Returns nil if the validation set is too small to show this agreement.
   public init?(_ record: ConfidenceRecord, agreement: Double) {
     guard let threshold = record.threshold(for: agreement) else { return nil }
-    (validation, self.agreement, self.threshold, original) = (
-      record, agreement, threshold, threshold
-    )
+    validation = record
+    self.agreement = agreement
+    self.threshold = threshold
+    originalThreshold = threshold
     measurementSize = max(200, ConfidenceRecord.imagesNeeded(for: agreement))
   }
 
-  /// Nil if the student's answer stands.
+  /// Says why the teacher gets an image, or returns nil if the student's answer stands.
   ///
-  /// - Parameter position: of the image among all that the audit has seen, from 0.
+  /// - Parameter position: the image's place among all that the audit has seen, counted from 0.
   public func reason(forAskingAt position: Int, confidence: Double) -> Reason? {
     if measurement != nil { return .measurement }
-    let (start, size) = position < 300 ? (0, 10) : (300, 34)
-    let (block, slot) = (position - start).quotientAndRemainder(dividingBy: size)
+    // The images are divided into blocks, and one random image of each block is sampled.
+    let isEarly = position < 300
+    let start = isEarly ? 0 : 300
+    let blockSize = isEarly ? 10 : 34
+    let block = (position - start) / blockSize
+    let placeInBlock = (position - start) % blockSize
     var random = SeededRandom(seed: UInt64(start + block), "audit")
-    return random.below(size) == slot ? .audit : confidence < threshold ? .unsure : nil
+    if random.below(blockSize) == placeInBlock { return .audit }
+    return confidence < threshold ? .unsure : nil
   }
 
   /// Counts an image that the teacher did not get.
@@ -91,20 +106,28 @@ public struct FallbackAudit: Sendable {
       guard sample.count == measurementSize, let needed = sample.threshold(for: agreement) else {
         return nil
       }
-      let errors = sample.disagreed.count { $0 >= original }
+      let errors = sample.disagreed.count { $0 >= originalThreshold }
       let isAsBefore = Double(errors) <= (1 - agreement) * Double(sample.count)
-      (measured, threshold, measurement) = (sample, isAsBefore ? original : needed, nil)
-      (evidence, self.errors, recent, audits, corrections) = (0, 0, 0, 0, nil)
+      measured = sample
+      threshold = isAsBefore ? originalThreshold : needed
+      measurement = nil
+      evidence = 0
+      self.errors = 0
+      recent = 0
+      audits = 0
+      corrections = nil
       return .measured(share: sample.share(below: threshold))
     default: return nil
     }
   }
 
   /// Whether the teacher gets more images than the validation set called for.
-  public var isAlerted: Bool { measurement != nil || threshold > original }
+  public var isAlerted: Bool { measurement != nil || threshold > originalThreshold }
 
-  /// A one-sided test of two proportions. It is repeated, but always with the same validation set,
-  /// so 1.8 standard errors give about 5 % false findings.
+  /// Tests whether the teacher corrects more images than it did in the validation set.
+  ///
+  /// This is a one-sided test of two proportions. It is repeated, but always with the same
+  /// validation set, so 1.8 standard errors give about 5 % false findings.
   private mutating func checkCorrections() -> Finding? {
     let size = record.effective ?? Double(record.count)
     guard let seen = corrections, Double(seen.images) >= max(1_000, 5 * size) else { return nil }
@@ -117,14 +140,24 @@ public struct FallbackAudit: Sendable {
   }
 
   private mutating func audit(isError: Bool) -> Finding? {
-    let known = Double(record.disagreed.count { $0 >= threshold } + 1) / Double(record.count + 1)
-    let usual = min(0.98, max(known, (1 - agreement) / 5))
-    let fallen = min(0.99, usual + 2 * (1 - agreement))
-    evidence = max(0, evidence + log(isError ? fallen / usual : (1 - fallen) / (1 - usual)))
-    (errors, recent) = evidence == 0 ? (0, 0) : (errors + (isError ? 1 : 0), recent + 1)
+    // The test compares two rates of confident errors: the usual one, and that after a fall.
+    let confidentErrors = record.disagreed.count { $0 >= threshold }
+    let knownRate = Double(confidentErrors + 1) / Double(record.count + 1)
+    let usualRate = min(0.98, max(knownRate, (1 - agreement) / 5))
+    let fallenRate = min(0.99, usualRate + 2 * (1 - agreement))
+    let likelihoodRatio = isError ? fallenRate / usualRate : (1 - fallenRate) / (1 - usualRate)
+    evidence = max(0, evidence + log(likelihoodRatio))
+    if evidence == 0 {
+      errors = 0
+      recent = 0
+    } else {
+      errors += isError ? 1 : 0
+      recent += 1
+    }
     audits += 1
     let hasFallen = evidence >= Self.evidenceMin
-    if hasFallen || threshold > original && audits >= Self.auditsPerMeasurement {
+    let isRemeasurementDue = threshold > originalThreshold && audits >= Self.auditsPerMeasurement
+    if hasFallen || isRemeasurementDue {
       measurement = ConfidenceRecord(agreed: [], disagreed: [])
     }
     return hasFallen ? .fallen(errors: errors, of: recent) : nil
@@ -137,7 +170,7 @@ extension FallbackAudit {
   /// What an audit has learned. With it, another process continues as if there had been only one.
   public struct State: Codable, Sendable {
     fileprivate var threshold: Double
-    /// Nil while the threshold rests on the validation set.
+    /// This is nil while the threshold rests on the validation set.
     fileprivate var measured: ConfidenceRecord?
     fileprivate var measurement: ConfidenceRecord?
     fileprivate var evidence: Double

@@ -1,4 +1,4 @@
-public import Formats
+public import ComdFormats
 
 /// Whether an image shows anything but one color.
 public enum ImageFill: Hashable, Sendable {

@@ -21,44 +21,17 @@ struct ImageGroups {
   init(_ images: [(name: String, thumbnail: Thumbnail)], _ grouping: Grouping) {
     self.grouping = grouping
     if grouping == .folder { return }
-    var parents = Array(images.indices)
-    func root(_ start: Int) -> Int {
-      var index = start
-      while parents[index] != index {
-        (index, parents[index]) = (parents[index], parents[parents[index]])
-      }
-      return index
-    }
-    func join(_ a: Int, _ b: Int) { parents[root(max(a, b))] = root(min(a, b)) }
+    var sets = DisjointSets(count: images.count)
     let thumbnails = images.map(\.thumbnail)
-    for (a, one) in thumbnails.enumerated() {
-      for b in 0..<a
-      where one.checksum == thumbnails[b].checksum
-        || grouping == .auto && one.resembles(thumbnails[b])
-      {
-        join(a, b)
+    for (index, thumbnail) in thumbnails.enumerated() {
+      for earlier in 0..<index {
+        let other = thumbnails[earlier]
+        let isCopy = thumbnail.checksum == other.checksum
+        if isCopy || (grouping == .auto && thumbnail.resembles(other)) { sets.join(index, earlier) }
       }
     }
-    let frames = images.map { Self.frame($0.name) }
-    var whole: [String: Int] = [:]
-    for (stem, members) in Dictionary(grouping: images.indices, by: { frames[$0].stem })
-    where grouping == .auto && members.count > 1 {
-      let sorted = members.sorted { (frames[$0].number, $0) < (frames[$1].number, $1) }
-      let (near, isVideo) = Self.similarities(sorted.map { thumbnails[$0] })
-      // Of the only video, at least the shots are kept together.
-      let isWhole = isVideo && 4 * members.count <= images.count
-      for (place, similarity) in near.enumerated()
-      where isWhole || similarity > (isVideo ? 0.6 : 0.9) {
-        join(sorted[place], sorted[place + 1])
-      }
-      // Augmented copies of one source.
-      for (a, b) in zip(sorted, sorted.dropFirst())
-      where frames[a] == frames[b] && images[a].name.contains(".rf.") {
-        join(a, b)
-      }
-      if isWhole { whole[stem] = members[0] }
-    }
-    let members = Dictionary(grouping: images.indices, by: root).values
+    let firstFrames = grouping == .auto ? Self.joinSequences(of: images, in: &sets) : [:]
+    let members = Dictionary(grouping: images.indices) { sets.root(of: $0) }.values
     if grouping == .auto, let most = members.first(where: { 2 * $0.count > images.count }) {
       self = ImageGroups(images, .none)
       lookalikes = Set(most.map { images[$0].name })
@@ -67,13 +40,44 @@ struct ImageGroups {
     for group in members {
       for index in group { groups[images[index].name] = images[group[0]].name }
     }
-    videos = whole.compactMapValues { groups[images[$0].name] }
+    videos = firstFrames.compactMapValues { groups[images[$0].name] }
   }
 
-  /// Also for an image outside the sample, as far as its name tells.
+  /// Joins the images that have consecutive numbers in their names, and are similar or are frames
+  /// of one video.
+  ///
+  /// - Returns: for each video that has become one group, the index of one of its frames, by the
+  ///   stem of their names.
+  private static func joinSequences(
+    of images: [(name: String, thumbnail: Thumbnail)], in sets: inout DisjointSets
+  ) -> [String: Int] {
+    let frames = images.map { Self.frame($0.name) }
+    let sequences = Dictionary(grouping: images.indices) { frames[$0].stem }
+    var firstFrames: [String: Int] = [:]
+    for (stem, members) in sequences where members.count > 1 {
+      let sorted = members.sorted { (frames[$0].number, $0) < (frames[$1].number, $1) }
+      let similarities = Self.similarities(sorted.map { images[$0].thumbnail })
+      // A video that is a large part of the sample has to be split, but its shots stay together.
+      let staysWhole = similarities.isVideo && 4 * members.count <= images.count
+      let similarityMin: Float = similarities.isVideo ? 0.6 : 0.9
+      for (place, similarity) in similarities.near.enumerated()
+      where staysWhole || similarity > similarityMin {
+        sets.join(sorted[place], sorted[place + 1])
+      }
+      // Roboflow gives the augmented copies of one source the same name, apart from a hash.
+      for (image, next) in zip(sorted, sorted.dropFirst())
+      where frames[image] == frames[next] && images[image].name.contains(".rf.") {
+        sets.join(image, next)
+      }
+      if staysWhole { firstFrames[stem] = members[0] }
+    }
+    return firstFrames
+  }
+
+  /// The name of an image's group. An image outside the sample is placed by its name alone.
   func group(of name: String) -> String {
-    grouping == .folder
-      ? folder(ofImage: name) : groups[name] ?? videos[Self.frame(name).stem] ?? name
+    if grouping == .folder { return folder(ofImage: name) }
+    return groups[name] ?? videos[Self.frame(name).stem] ?? name
   }
 
   /// The similarity of each image to the next, and whether they are frames of a video: most are
@@ -94,6 +98,29 @@ struct ImageGroups {
     let base = name[..<end].dropLast(suffix.count)
     let digits = base.reversed().prefix(while: \.isNumber).count
     return (base.dropLast(digits) + "#" + String(suffix), Int(base.suffix(digits)) ?? 0)
+  }
+}
+
+/// A union-find structure over the indices of images, with path splitting.
+private struct DisjointSets {
+  private var parents: [Int]
+
+  init(count: Int) { parents = Array(0..<count) }
+
+  mutating func root(of start: Int) -> Int {
+    var index = start
+    while parents[index] != index {
+      let parent = parents[index]
+      parents[index] = parents[parent]
+      index = parent
+    }
+    return index
+  }
+
+  mutating func join(_ a: Int, _ b: Int) {
+    let later = root(of: max(a, b))
+    let earlier = root(of: min(a, b))
+    parents[later] = earlier
   }
 }
 

@@ -1,4 +1,4 @@
-public import Formats
+public import ComdFormats
 
 /// What the user has said about reading a task's images. Whatever is nil is measured on them.
 public struct ImageOptions: Hashable, Sendable {

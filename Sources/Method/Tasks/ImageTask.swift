@@ -1,9 +1,9 @@
-public import ChatTemplates
-public import Distillation
-public import Domain
+public import ComdChatTemplates
+public import ComdDistillation
+public import ComdDomain
 import Foundation
-public import JSON
-public import Schemas
+public import ComdJSON
+public import ComdSchemas
 
 /// One prompt that is asked about every image, and the type of its answer.
 public struct ImageTask: Hashable, Sendable {
@@ -18,19 +18,21 @@ public struct ImageTask: Hashable, Sendable {
   public var answer: AnswerType
   /// The token limit of an answer.
   public var maxTokens: Int
-  /// See `knowingWords(of:)`.
+  /// The words that are no evidence that two texts agree. `knowingWords(of:)` finds them.
   public var frequentWords: Set<String> = []
 
   public static let defaultMaxTokens = 256
 
   public init(prompt: String, answer: AnswerType, maxTokens: Int = defaultMaxTokens) {
-    (self.prompt, self.answer, self.maxTokens) = (prompt, answer, maxTokens)
+    self.prompt = prompt
+    self.answer = answer
+    self.maxTokens = maxTokens
   }
 
   public var choices: Choices? { if case .choice(let choices) = answer { choices } else { nil } }
   public var schema: String? { if case .json(_, let source) = answer { source } else { nil } }
 
-  /// Nil unless a classifier can learn the task.
+  /// The heads of a classifier for this task, or nil if no classifier can learn it.
   public var heads: ClassHeads? {
     switch answer {
     case .text: nil
@@ -68,7 +70,7 @@ extension ImageTask: Codable {
     case maxTokens = "max_new_tokens"
   }
 
-  /// - Throws: also `Choices.Invalid` and `SchemaError`.
+  /// - Throws: `DecodingError`, `Choices.Invalid` or `SchemaError`.
   public init(from decoder: any Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     try self.init(
@@ -93,11 +95,15 @@ extension ImageTask: Codable {
 }
 
 extension ImageTask.AnswerType {
-  /// Free text, unless there are choices or a schema.
+  /// The answer is free text, unless there are choices or a schema.
   init(choices: [String]?, schema: String?) throws {
-    self =
-      try choices.map { .choice(try Choices($0)) }
-      ?? schema.map { try .init(schema: Array($0.utf8)) } ?? .text
+    if let choices {
+      self = .choice(try Choices(choices))
+    } else if let schema {
+      try self.init(schema: Array(schema.utf8))
+    } else {
+      self = .text
+    }
   }
 
   /// Reads a file with a JSON Schema for the answers.
@@ -128,9 +134,9 @@ public struct TaskAnswer: Hashable, Sendable {
   public var text: String
   /// The probability of the choice, or of the least probable token; nil without logprobs.
   public var confidence: Double?
-  /// Of each choice; empty if they are unknown.
+  /// The probability of each choice. It is empty if they are unknown.
   public var probabilities: [Double] = []
-  /// It reached the token limit. A JSON document is complete even then.
+  /// Whether the reply reached the token limit. A JSON document is complete even then.
   public var isTruncated = false
 }
 
@@ -146,11 +152,8 @@ extension ImageTask {
       let best = all.indices.reduce(0) { all[$1] > all[$0] ? $1 : $0 }
       return TaskAnswer(text: choices.names[best], confidence: all[best], probabilities: all)
     }
-    guard let text = withoutReasoning(reply.text).flatMap(canonical),
-      answer != .text || !isRefusal(text)
-    else {
-      return nil
-    }
+    guard let text = withoutReasoning(reply.text).flatMap(canonical) else { return nil }
+    if self.answer == .text, isRefusal(text) { return nil }
     var answer = TaskAnswer(text: text, confidence: reply.logprobs.min().map { exp(Double($0)) })
     answer.isTruncated = reply.stop.isTruncated
     return answer
@@ -173,7 +176,10 @@ extension ImageTask {
 
   /// An answer's text as a member of a JSON document.
   public func value(of text: String) -> JSONValue {
-    (schema == nil ? nil : try? JSONParser.parse(Array(text.utf8), .strict)) ?? .string(text)
+    guard schema != nil, let document = try? JSONParser.parse(Array(text.utf8), .strict) else {
+      return .string(text)
+    }
+    return document
   }
 }
 
@@ -195,6 +201,9 @@ extension ImageTask {
     guard case .json(let schema, _) = answer else { return [] }
     return paths(schema).filter { !$0.isEmpty }
   }
+
+  /// The names of the schema's fields, in the order of `fieldValues`; none without a schema.
+  public var fieldNames: [String] { fields.map { $0.joined(separator: ".") } }
 
   /// Each field of an answer as `name: value`; the answer itself if it has no fields.
   public func fieldValues(of text: String) -> [String] {

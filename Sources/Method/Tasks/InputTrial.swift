@@ -20,7 +20,10 @@ public struct InputTrial: Codable, Equatable, Sendable {
     public var seconds: Double?
 
     public init(side: Int, pads: Bool, gigaflops: Double, losses: [Double]) {
-      (self.side, self.pads, self.gigaflops, self.losses) = (side, pads, gigaflops, losses)
+      self.side = side
+      self.pads = pads
+      self.gigaflops = gigaflops
+      self.losses = losses
     }
 
     public var loss: Double { losses.reduce(0, +) / Double(max(1, losses.count)) }
@@ -32,27 +35,17 @@ public struct InputTrial: Codable, Equatable, Sendable {
     /// Whether its loss exceeds the other's by at most a standard error (Breiman et al. 1984), or
     /// by too little to matter.
     public func isAsGood(as other: Input) -> Bool {
-      let (excess, count) = (loss - other.loss, Double(losses.count))
+      let excess = loss - other.loss
+      let count = Double(losses.count)
       let squares = zip(losses, other.losses).reduce(0) { $0 + pow($1.0 - $1.1 - excess, 2) }
       return excess <= max(sqrt(squares / max(1, count * (count - 1))), 0.02 * other.loss, 0.05)
     }
   }
 
-  /// What shrinking the student would give. It is forecast from FLOPs.
-  public struct Shrinking: Codable, Equatable, Sendable {
-    public var input: Input
-    /// The time of encoder distillation and of fine-tuning again, on the machine of the run.
-    public var seconds: Double
-    /// The images after which the faster student has saved that time.
-    public var breakEvenImages: Int
-
-    public init(_ input: Input, seconds: Double, breakEvenImages: Int) {
-      (self.input, self.seconds, self.breakEvenImages) = (input, seconds, breakEvenImages)
-    }
-  }
-
-  /// The images of a trial, and the fewest with a valid answer.
-  public static let (images, imagesMin) = (24, 8)
+  /// The number of images in a trial.
+  public static let images = 24
+  /// A trial needs at least this many images with a valid answer.
+  public static let imagesMin = 8
 
   /// In the order in which they were tried; all on the same images.
   public var inputs: [Input] = []
@@ -61,10 +54,14 @@ public struct InputTrial: Codable, Equatable, Sendable {
   public var trimming: [Input]?
   /// A larger side that was not tried, because it costs too much for a default.
   public var nextSide: Int?
-  /// Absent unless the answers are as likely at half the resolution.
-  public var shrinking: Shrinking?
 
   public init() {}
+
+  /// Adds a measured input, unless its loss is not finite. Such a loss can be neither compared nor
+  /// stored as JSON.
+  public mutating func record(_ input: Input) {
+    if input.loss.isFinite { inputs.append(input) }
+  }
 
   /// How many times longer the trial took than `rate`, in FLOP/s, predicts; at least 1.
   public func slowdown(from rate: Double) -> Double {

@@ -20,9 +20,9 @@ func exactInterval(_ successes: Double, of count: Double, tail: Double) -> Close
 ///   - wins: images on which only the first model is right.
 ///   - losses: those on which only the second is.
 /// - Source: the score interval of Tango 1998, Statistics in Medicine 17, equations 24 to 26.
-func pairedInterval(wins: Double, losses: Double, of count: Double, tail: Double) -> ClosedRange<
-  Double
-> {
+func pairedInterval(
+  wins: Double, losses: Double, of count: Double, tail: Double
+) -> ClosedRange<Double> {
   let z = bisect(0...10) { erfc($0 / 2.squareRoot()) / 2 < tail }
   func score(_ difference: Double) -> Double {
     let b = (2 * count - wins + losses) * difference - wins - losses
@@ -34,22 +34,25 @@ func pairedInterval(wins: Double, losses: Double, of count: Double, tail: Double
   return lower...max(lower, bisect(-1...1) { score($0) < -z })
 }
 
-/// Like `pairedInterval`, but valid however often it is looked at while the sample grows.
+/// An interval like `pairedInterval` that stays valid however often it is looked at while the
+/// sample grows.
 ///
 /// It has every difference against which a fixed mixture of bets has not won 1 / `risk` times its
 /// stake; see `CountBound` for the idea.
 /// - Source: the diversified Kelly bets of Waudby-Smith & Ramdas 2024, appendix B.
-func sequentialPairedInterval(wins: Int, losses: Int, of count: Int, risk: Double) -> ClosedRange<
-  Double
-> {
-  let (stakes, ties) = ([0.1, 0.3, 0.5, 0.7, 0.85], Double(count - wins - losses))
+func sequentialPairedInterval(
+  wins: Int, losses: Int, of count: Int, risk: Double
+) -> ClosedRange<Double> {
+  let stakes = [0.1, 0.3, 0.5, 0.7, 0.85]
+  let ties = Double(count - wins - losses)
   // Each end bets in one direction, with half of the risk.
   func lower(_ wins: Double, _ losses: Double) -> Double {
     bisect(-1...1) { difference in
       var wealth = 0.0
       for stake in stakes {
         let bet = stake / (1 + difference)
-        let (won, tied) = (log(1 + bet * (1 - difference)), log(1 - bet * difference))
+        let won = log(1 + bet * (1 - difference))
+        let tied = log(1 - bet * difference)
         wealth += exp(wins * won + ties * tied + losses * log(1 - stake))
       }
       return wealth < 2 / risk * Double(stakes.count)
@@ -69,9 +72,10 @@ func effectiveCount(ofGroups groups: [Int?]) -> Double? {
   return squares == groups.count ? nil : Double(groups.count * groups.count) / Double(squares)
 }
 
-/// The point from which a condition holds.
+/// Finds by bisection the point of a range from which a monotonic condition holds.
 func bisect(_ range: ClosedRange<Double>, _ holds: (Double) -> Bool) -> Double {
-  var (low, high) = (range.lowerBound, range.upperBound)
+  var low = range.lowerBound
+  var high = range.upperBound
   for _ in 0..<40 {
     let middle = (low + high) / 2
     if holds(middle) { high = middle } else { low = middle }
@@ -87,13 +91,16 @@ func betaCDF(_ x: Double, _ a: Double, _ b: Double) -> Double {
   if x <= 0 { return 0 }
   // It converges quickly only below the mean.
   if x > (a + 1) / (a + b + 2) + 1e-9 { return 1 - betaCDF(1 - x, b, a) }
-  var (fraction, c, d) = (1.0, 1.0, 0.0)
+  var fraction = 1.0
+  var c = 1.0
+  var d = 0.0
   for step in 1...10_000 {
     let m = Double(step / 2)
-    let term =
-      (step % 2 == 0 ? m * (b - m) : -(a + m) * (a + b + m)) * x
-      / ((a + Double(step) - 1) * (a + Double(step)))
-    (c, d) = (1 + term / c, 1 / (1 + term * d))
+    let numerator = step % 2 == 0 ? m * (b - m) : -(a + m) * (a + b + m)
+    let denominator = (a + Double(step) - 1) * (a + Double(step))
+    let term = numerator * x / denominator
+    c = 1 + term / c
+    d = 1 / (1 + term * d)
     fraction *= c * d
     if abs(c * d - 1) < 1e-12 { break }
   }

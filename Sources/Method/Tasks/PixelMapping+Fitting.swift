@@ -1,4 +1,4 @@
-public import Formats
+public import ComdFormats
 
 extension PixelMapping {
   /// What a mapping loses of an image.
@@ -20,7 +20,7 @@ extension PixelMapping {
       alpha: bands > cutouts ? .ignore : .blend)
   }
 
-  /// Nil if the mapping suits the image.
+  /// Says what the mapping loses of an image, or returns nil if it suits the image.
   public func loss(of profile: PixelProfile) -> Loss? {
     if alpha == .blend, profile.alpha == .band { return .hiddenByAlpha }
     guard let extent = profile.extent else { return nil }

@@ -1,5 +1,5 @@
-public import Formats
-import ModelTypes
+public import ComdFormats
+import ComdModelTypes
 
 /// How many images `Choices.prior(from:)` averages over.
 public let priorImageCount = 16
@@ -41,7 +41,9 @@ private struct Painter {
     var values = plain()
     for _ in 0..<1_500 {
       let radius = min(side / 2, Int(5 / (1 - random.unit()).squareRoot()))
-      let (x, y, shade) = (random.below(side), random.below(side), random.below(49) - 24)
+      let x = random.below(side)
+      let y = random.below(side)
+      let shade = random.below(49) - 24
       let paint = palette[random.below(palette.count)]
       for row in max(0, y - radius)...min(side - 1, y + radius) {
         for column in max(0, x - radius)...min(side - 1, x + radius)
@@ -62,13 +64,15 @@ private struct Painter {
       let points = side / cell + 1
       let grid = (0..<points * points).flatMap { _ in color() }
       for index in values.indices {
-        let (y, x) = (index / 3).quotientAndRemainder(dividingBy: side)
-        let (corner, down, right) = (
-          3 * (y / cell * points + x / cell) + index % 3, y % cell, x % cell
-        )
+        let y = index / 3 / side
+        let x = index / 3 % side
+        let corner = 3 * (y / cell * points + x / cell) + index % 3
+        let down = y % cell
+        let right = x % cell
         func across(_ start: Int) -> Int { grid[start] * (cell - right) + grid[start + 3] * right }
-        let value =
-          (across(corner) * (cell - down) + across(corner + 3 * points) * down) / (cell * cell)
+        let upper = across(corner)
+        let lower = across(corner + 3 * points)
+        let value = (upper * (cell - down) + lower * down) / (cell * cell)
         values[index] += (value - 128) * weight / 100
       }
     }

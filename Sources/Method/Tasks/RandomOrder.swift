@@ -1,4 +1,4 @@
-import ModelTypes
+import ComdModelTypes
 
 /// An image's place in a random order, which does not depend on the other images.
 public func randomKey(of name: String, seed: UInt64) -> UInt64 {
@@ -16,7 +16,7 @@ public func randomKey(of name: String, seed: UInt64) -> UInt64 {
 public struct RandomOrder: Sendable {
   private let seed: UInt64
 
-  /// - Parameter names: of all images, in any order.
+  /// - Parameter names: the names of all images, in any order.
   public init(of names: [String], seed: UInt64) {
     self.seed = names.reduce(seed) { $0 &+ randomKey(of: $1, seed: seed) }
   }

@@ -1,9 +1,9 @@
-import JSON
-import Schemas
+import ComdJSON
+import ComdSchemas
 
 /// What a schema allows at one place of a document. With unions, that may be several things.
 struct SchemaPlace {
-  /// None of them is a union, is nullable, or has checks.
+  /// The schemas that a value here may match. None of them is a union, is nullable, or has checks.
   private var options: [JSONSchema] = []
   private var checks: [JSONSchema.Check] = []
 

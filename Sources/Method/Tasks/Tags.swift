@@ -1,8 +1,8 @@
-import JSON
+import ComdJSON
 
 /// A multi-label field: an array whose items are values of an enum.
 struct TagField {
-  /// Empty if the array is the whole answer.
+  /// The field's path in the schema. It is empty if the array is the whole answer.
   let path: [String]
   /// The name of each tag, such as `tags: litter`, by its JSON text.
   private let names: [[UInt8]: String]
@@ -37,16 +37,20 @@ extension Verdict {
   public struct Tag: Codable, Equatable, Sendable {
     /// The field and the tag, such as `tags: litter`.
     public var name: String
-    /// Of the images to which the student gives the tag, those to which the teacher does.
+    /// The fraction of the images with this tag from the student that also have it from the
+    /// teacher.
     public var precision: Proportion
-    /// Of the images to which the teacher gives the tag, those to which the student does.
+    /// The fraction of the images with this tag from the teacher that also have it from the
+    /// student.
     public var recall: Proportion
-    /// The training images that have it.
+    /// The number of training images that have the tag.
     public var examples: Int
   }
 }
 
 extension AnswerClasses {
+  /// Measures the precision and the recall of each tag.
+  ///
   /// - Parameter rows: the validation images that the teacher has answered.
   func measureTags(_ rows: [EvaluatedImage], training: [String]) -> [Verdict.Tag] {
     if tags.isEmpty { return [] }

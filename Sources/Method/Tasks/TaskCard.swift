@@ -1,7 +1,7 @@
-public import Formats
+public import ComdFormats
 import Foundation
-public import ModelTypes
-import Schemas
+public import ComdModelTypes
+import ComdSchemas
 
 /// The file in a student's folder that says what it was trained for, and how far it can be trusted.
 public struct TaskCard: Hashable, Codable, Sendable {
@@ -10,9 +10,11 @@ public struct TaskCard: Hashable, Codable, Sendable {
   }
 
   public static let fileName = "comd_task.json"
-  private static let (fileBytesMax, promptBytesMax) = (4 << 20, 256 << 10)
+  private static let fileBytesMax = 4 << 20
+  private static let promptBytesMax = 256 << 10
 
-  /// Absent in the cards of comd 1.1, which have version 1.
+  /// The version of the file's format. The cards of comd 1.1 do not have this key, and are of
+  /// version 1.
   private var formatVersion: Int? = 1
   private var prompt: String
   private var choices: [String]?
@@ -20,21 +22,27 @@ public struct TaskCard: Hashable, Codable, Sendable {
   private var maxNewTokens: Int
   /// The precision in which the student was validated.
   public var precision: Precision
-  /// Absent in the cards of comd 2.0.0 and earlier.
+  /// The teacher against which the student was validated. Cards of comd 2.0.0 and earlier do not
+  /// name it.
   public var teacher: TeacherIdentity?
   /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
   public var teacherCalibration: Bool
   public var validation: ConfidenceRecord
   /// The side to which the teacher's images were limited; a fallback's are, too.
   public var teacherResolution: Int?
-  /// Nil unless the student is a classifier with a frozen encoder.
+  /// Where the run has stored the student's features. It is nil unless the student is a classifier
+  /// with a frozen encoder.
   public var features: StoredFeatures?
-  /// Of the images that the student was trained and validated on.
+  /// The brightness, color and sharpness of the images that the student was trained and validated
+  /// on.
   public var appearance: Appearance?
-  /// So that the fallback's audit compares texts as the verdict did.
+  /// The task's frequent words, with which the fallback's audit compares texts as the verdict did.
   private var frequentWords: [String]?
-  /// Absent for the standard mapping.
+  /// The stored form of `pixelMapping`. The key is absent for the standard mapping.
   private var ownPixelMapping: PixelMapping?
+
+  /// Whether the student is a classifier whose encoder was not fine-tuned.
+  public var isFrozenClassifier: Bool { features != nil }
 
   /// How the student's images were read. Its teacher's are read in the same way.
   public var pixelMapping: PixelMapping {
@@ -56,9 +64,13 @@ public struct TaskCard: Hashable, Codable, Sendable {
   public init(
     _ task: ImageTask, precision: Precision, teacherCalibration: Bool, validation: ConfidenceRecord
   ) {
-    (prompt, choices, schema) = (task.prompt, task.choices?.names, task.schema)
-    (maxNewTokens, self.precision) = (task.maxTokens, precision)
-    (self.teacherCalibration, self.validation) = (teacherCalibration, validation)
+    prompt = task.prompt
+    choices = task.choices?.names
+    schema = task.schema
+    maxNewTokens = task.maxTokens
+    self.precision = precision
+    self.teacherCalibration = teacherCalibration
+    self.validation = validation
     frequentWords = task.frequentWords.isEmpty ? nil : task.frequentWords.sorted()
   }
 
@@ -89,10 +101,14 @@ public struct TaskCard: Hashable, Codable, Sendable {
   }
 
   private func task() throws -> ImageTask {
-    guard (1...100_000).contains(maxNewTokens), (1...16_384).contains(teacherResolution ?? 1),
-      validation.count <= 100_000, (1...1_000_000).contains(validation.students ?? 1),
-      validation.effective.map({ $0 >= 1 && $0 <= Double(validation.count) }) ?? true,
-      (validation.agreed + validation.disagreed).allSatisfy((0...1).contains)
+    let confidences = validation.agreed + validation.disagreed
+    let isEffectiveInRange = validation.effective.map { $0 >= 1 && $0 <= Double(validation.count) }
+    guard (1...100_000).contains(maxNewTokens),
+      (1...16_384).contains(teacherResolution ?? 1),
+      validation.count <= 100_000,
+      (1...1_000_000).contains(validation.students ?? 1),
+      isEffectiveInRange != false,
+      confidences.allSatisfy((0...1).contains)
     else { throw Invalid(description: "a number is out of range") }
     guard prompt.utf8.count <= Self.promptBytesMax else {
       throw Invalid(description: "its prompt has more than \(Self.promptBytesMax) bytes")

@@ -1,23 +1,29 @@
-public import Domain
+public import ComdDomain
 
 /// The images that a task's run uses, and what for. It is fixed when the run starts.
 public struct TaskSplit: Hashable, Codable, Sendable {
   /// An answer that is given with the images.
   public struct Label: Hashable, Codable, Sendable {
-    /// As `TaskAnswer.text`.
+    /// The answer, in the canonical form of `TaskAnswer.text`.
     public var text: String
-    /// False for an answer that the teacher gave as a fallback: it trains, but measures nothing.
+    /// Whether a person gave the label. An answer that the teacher gave as a fallback is trained
+    /// on, but measures nothing.
     public var isHuman: Bool
 
-    public init(text: String, isHuman: Bool) { (self.text, self.isHuman) = (text, isHuman) }
+    public init(text: String, isHuman: Bool) {
+      self.text = text
+      self.isHuman = isHuman
+    }
   }
 
   public struct Item: Hashable, Codable, Sendable {
-    /// Relative to the folder of images, or absolute for a labeled image outside it.
+    /// The image's path relative to the folder of images, or the absolute path of a labeled image
+    /// outside it.
     public var name: String
     public var digest: Digest
     public var label: Label?
-    /// Equal for evaluated images that are not independent: see `Grouping`.
+    /// Evaluated images that are not independent (see `Grouping`) have the same number here. It is
+    /// nil for an image that is alone in its group.
     public var group: Int?
   }
 
@@ -25,14 +31,13 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   public var validation: [Item] = []
   /// Further labeled images that are not trained on, to measure accuracy.
   public var labeled: [Item] = []
-  /// Of the first iteration; see `including`.
+  /// The training images of the first iteration. `including(_:)` adds those that later iterations
+  /// have selected.
   public var training: [Item] = []
   /// The images that later iterations select from, and how many each one takes. Nil if there is
   /// only one iteration.
   public var candidates: [Item]?
   public var perIteration: Int?
-  /// Further images for encoder distillation, which needs no answers.
-  public var unanswered: [Item]?
   /// The images of the folder, and how many of them are unused, including the candidates.
   public var images = 0
   public var unused = 0
@@ -81,5 +86,49 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   var mixesFolders: Bool {
     let held = Set(evaluation.map { folder(ofImage: $0.name) })
     return training.contains { held.contains(folder(ofImage: $0.name)) }
+  }
+}
+
+extension TaskSplit {
+  /// No folder has this many images, and sums and products of such counts do not overflow.
+  private static let countRange = 0...(1 << 40)
+
+  /// A run's folder is untrusted, and later steps compute with these numbers.
+  ///
+  /// - Throws: `DecodingError` if a number is negative or absurdly large.
+  public init(from decoder: any Decoder) throws {
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    validation = try container.decode([Item].self, forKey: .validation)
+    labeled = try container.decode([Item].self, forKey: .labeled)
+    training = try container.decode([Item].self, forKey: .training)
+    candidates = try container.decodeIfPresent([Item].self, forKey: .candidates)
+    perIteration = try container.decodeIfPresent(Int.self, forKey: .perIteration)
+    images = try container.decode(Int.self, forKey: .images)
+    unused = try container.decode(Int.self, forKey: .unused)
+    requests = try container.decode(Int.self, forKey: .requests)
+    imagesAtDraw = try container.decodeIfPresent(Int.self, forKey: .imagesAtDraw)
+    hasSelectedImages = try container.decodeIfPresent(Bool.self, forKey: .hasSelectedImages)
+
+    try decoder.require(perIteration, named: "perIteration", in: Self.countRange)
+    try decoder.require(images, named: "images", in: Self.countRange)
+    try decoder.require(unused, named: "unused", in: Self.countRange)
+    try decoder.require(requests, named: "requests", in: Self.countRange)
+    try decoder.require(imagesAtDraw, named: "imagesAtDraw", in: Self.countRange)
+    for item in evaluation + training + (candidates ?? []) {
+      try decoder.require(item.group, named: "group", in: Self.countRange)
+    }
+  }
+}
+
+extension Decoder {
+  /// Checks a number that has been decoded, unless it is absent.
+  ///
+  /// - Throws: `DecodingError.dataCorrupted` with the number's name, its value and the range.
+  package func require<Number>(_ number: Number?, named name: String, in range: ClosedRange<Number>)
+    throws
+  {
+    guard let number, !range.contains(number) else { return }
+    let problem = "\(name) is \(number), not between \(range.lowerBound) and \(range.upperBound)"
+    throw DecodingError.dataCorrupted(.init(codingPath: codingPath, debugDescription: problem))
   }
 }

@@ -1,10 +1,12 @@
-public import Domain
+public import ComdDomain
 
 /// The teacher against which a student was validated.
 public struct TeacherIdentity: Hashable, Codable, Sendable {
-  /// For messages: the model's name at its endpoint, its Hub ID, or the name of its folder.
+  /// What messages call the teacher: the model's name at its endpoint, its Hub ID, or the name of
+  /// its folder.
   public var name: String
-  /// Of a local model's files; or of an endpoint's model name, extra fields and resolution.
+  /// The digest of a local model's files, or of an endpoint's model name, extra fields and
+  /// resolution.
   public var digest: Digest
 
   public init(name: String, digest: Digest) {

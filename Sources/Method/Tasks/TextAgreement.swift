@@ -1,6 +1,6 @@
-import Distillation
-import Domain
-import JSON
+import ComdDistillation
+import ComdDomain
+import ComdJSON
 
 // When two answers in free text say the same.
 
@@ -22,10 +22,11 @@ extension ImageTask {
     return task
   }
 
-  /// The edits that turn the answers into their references, for each character of those. Runs of
-  /// whitespace count as one space, and only the first 2,000 characters are compared.
+  /// The number of edits that turn the answers into their references, per character of the
+  /// references. Runs of whitespace count as one space, and only the first 2,000 characters are
+  /// compared.
   ///
-  /// - Parameter field: of the schema; empty for the whole answer.
+  /// - Parameter field: the field's path in the schema, which is empty for the whole answer.
   /// - Returns: nil unless the references are free text.
   func characterErrorRate(_ pairs: [(answer: String?, reference: String?)], at field: [String])
     -> Double?
@@ -35,10 +36,12 @@ extension ImageTask {
       return Array(text.split(whereSeparator: \.isWhitespace).joined(separator: " ").prefix(2_000))
     }
     guard heads == nil else { return nil }
-    let texts = pairs.map { (characters($0.answer), characters($0.reference)) }
-    let length = texts.reduce(0) { $0 + $1.1.count }
+    let answers = pairs.map { characters($0.answer) }
+    let references = pairs.map { characters($0.reference) }
+    let length = references.reduce(0) { $0 + $1.count }
     if length == 0 { return nil }
-    return Double(texts.reduce(0) { $0 + levenshteinDistance($1.0, $1.1) }) / Double(length)
+    let edits = zip(answers, references).map { levenshteinDistance($0, $1) }.reduce(0, +)
+    return Double(edits) / Double(length)
   }
 
   /// Longer texts agree if they have the same numbers and negations, and nearly the same
@@ -50,7 +53,7 @@ extension ImageTask {
     let numbers = [a, b].map { $0.matches(of: /[-−]?\d+(?:[.,:\/]\d+)*/).map(\.output) }
     let spelled = texts.map { $0.filter(numberWords.contains) }
     let kept = texts.map { $0.filter { !stopWords.contains($0) } }
-    // Each negation, as the words around it.
+    // Each negation is represented by the words before and after it.
     let negated = kept.map { words in
       words.indices.filter { negations.contains(words[$0]) }.map {
         words[..<$0].suffix(1) + words[($0 + 1)...].prefix(1)
@@ -60,7 +63,8 @@ extension ImageTask {
       return false
     }
     let content = kept.map { $0.filter { !negations.contains($0) } }
-    let (own, other) = (Set(content[0]), Set(content[1]))
+    let own = Set(content[0])
+    let other = Set(content[1])
     let rare = own.intersection(other).subtracting(frequentWords).count
     let joined = content.map { $0.joined(separator: " ") }
     return own.symmetricDifference(other).count <= rare / Self.rareWordsPerDifference

@@ -1,5 +1,5 @@
-import Domain
-public import Formats
+import ComdDomain
+public import ComdFormats
 
 /// An image at 16 × 16 pixels, by which a copy of it is recognized that was resized, recompressed,
 /// mirrored, or rotated by a multiple of 90 degrees.
@@ -9,9 +9,11 @@ public struct Thumbnail: Hashable, Sendable {
   private let cells: [UInt8]
   /// FNV-1a of all pixels: equal for copies that differ in metadata or lossless compression.
   let checksum: UInt64
-  /// The mean of each channel, and the standard deviation of the cells around those.
-  private let (means, contrast): (SIMD3<Float>, Float)
-  /// From 0.25 for a smooth image to 1 for noise.
+  /// The mean of each channel.
+  private let means: SIMD3<Float>
+  /// The standard deviation of the cells around `means`.
+  private let contrast: Float
+  /// The sharpness ranges from 0.25 for a smooth image to 1 for noise.
   private let sharpness: Float
   /// For each of `symmetries`, the mean of each of 4 × 4 blocks of cells, over all channels.
   private let blocks: [SIMD16<Float>]
@@ -20,7 +22,8 @@ public struct Thumbnail: Hashable, Sendable {
   /// index from which the mirrored or rotated image takes its value.
   private static let symmetries: [[Int]] = (0..<8).map { symmetry in
     (0..<3 * side * side).map { index in
-      var (y, x) = (index / 3).quotientAndRemainder(dividingBy: side)
+      var y = index / 3 / side
+      var x = index / 3 % side
       if symmetry & 1 != 0 { x = side - 1 - x }
       if symmetry & 2 != 0 { y = side - 1 - y }
       if symmetry & 4 != 0 { swap(&x, &y) }
@@ -41,7 +44,8 @@ public struct Thumbnail: Hashable, Sendable {
     /// The pixels that a cell covers, each with its share of the cell.
     func coverage(_ length: Int) -> [[(pixel: Int, weight: Float)]] {
       (0..<side).map { cell in
-        let (start, end) = (cell * length, (cell + 1) * length)
+        let start = cell * length
+        let end = (cell + 1) * length
         return (start / side...(end - 1) / side).map { pixel in
           (pixel, Float(min(end, (pixel + 1) * side) - max(start, pixel * side)) / Float(length))
         }
@@ -66,7 +70,8 @@ public struct Thumbnail: Hashable, Sendable {
     blocks = Self.symmetries.map { sources in
       var sums = SIMD16<Float>.zero
       for (index, source) in sources.enumerated() {
-        let (y, x) = (index / 3).quotientAndRemainder(dividingBy: side)
+        let y = index / 3 / side
+        let x = index / 3 % side
         sums[y / 4 * 4 + x / 4] += Float(cells[source])
       }
       return sums / Float(cells.count / 16)
@@ -77,15 +82,25 @@ public struct Thumbnail: Hashable, Sendable {
     }
     let mean = colors.reduce(.zero, +) / Float(colors.count)
     let squares = colors.reduce(0) { $0 + (($1 - mean) * ($1 - mean)).sum() }
-    (means, contrast) = (mean, (squares / Float(cells.count)).squareRoot())
-    // The green channel's differences over a short distance, and over four times that.
-    let (step, pixels) = (max(1, image.width / 160), image.pixels)
-    var sums = SIMD2<Float>.zero
+    means = mean
+    contrast = (squares / Float(cells.count)).squareRoot()
+    sharpness = Self.sharpness(of: image)
+  }
+
+  /// Compares the green channel's differences over a short distance with those over four times that
+  /// distance.
+  private static func sharpness(of image: Image) -> Float {
+    let step = max(1, image.width / 160)
+    let pixels = image.pixels
+    var nearSquares: Float = 0
+    var farSquares: Float = 0
     for place in stride(from: 1, to: pixels.count - 12 * step, by: 3 * step) {
-      let others = SIMD2<Float>(SIMD2(pixels[place + 3 * step], pixels[place + 12 * step]))
-      sums += (others - Float(pixels[place])) * (others - Float(pixels[place]))
+      let near = Float(pixels[place + 3 * step]) - Float(pixels[place])
+      let far = Float(pixels[place + 12 * step]) - Float(pixels[place])
+      nearSquares += near * near
+      farSquares += far * far
     }
-    sharpness = (sums.x / max(1, sums.y)).squareRoot()
+    return (nearSquares / max(1, farSquares)).squareRoot()
   }
 
   /// Whether the cells are nearly equal under one of the symmetries: as they are, or apart from

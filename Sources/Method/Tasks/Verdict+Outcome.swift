@@ -14,59 +14,91 @@ extension Verdict {
     agreement.student.interval.lowerBound > agreement.majority.value
   }
 
-  /// How far the student is above the bar: the estimate, and its interval for a sample that is this
-  /// many times as large.
-  private func lead(scaledBy scale: Double = 1) -> (estimate: Double, low: Double, high: Double) {
+  /// How far the student is above the bar that it has to reach. It is negative below the bar.
+  private struct Lead {
+    var estimate: Double
+    /// The ends of the confidence interval.
+    var low: Double
+    var high: Double
+
+    /// Whether the whole interval is on one side of the bar.
+    var isDecisive: Bool { low >= 0 || high < 0 }
+  }
+
+  /// The student's lead in accuracy if the outcome rests on labels, and otherwise in agreement.
+  ///
+  /// - Parameter scale: the interval is that of a sample that is this many times as large.
+  private func lead(scaledBy scale: Double = 1) -> Lead {
     // The student may be wrong wherever the teacher gave no answer.
-    var worst = agreement.student
-    worst.total += unmeasuredImages ?? 0
-    let low = worst.interval(scaledBy: scale).lowerBound
+    var worstCase = agreement.student
+    worstCase.total += unmeasuredImages ?? 0
+    let lowestAgreement = worstCase.interval(scaledBy: scale).lowerBound
     guard restsOnLabels, let accuracy else {
       let bar = max(agreementMin, agreement.majority.value)
-      let high = agreement.student.interval(scaledBy: scale).upperBound
-      return (agreement.student.value - bar, low - bar, high - bar)
+      let highestAgreement = agreement.student.interval(scaledBy: scale).upperBound
+      return Lead(
+        estimate: agreement.student.value - bar, low: lowestAgreement - bar,
+        high: highestAgreement - bar)
     }
-    let (gain, allowed) = (accuracy.difference(scaledBy: scale), accuracyLossMax)
+    let gain = accuracy.difference(scaledBy: scale)
     // Accuracy is lost only where the two disagree, and more images than the labeled ones show
     // that.
-    let lowest = max(gain.lowerBound, scale == 1 ? low - 1 : -1)
-    let estimate = accuracy.student.value - accuracy.teacher.value
-    return (estimate + allowed, lowest + allowed, gain.upperBound + allowed)
+    let lowestGainByAgreement = scale == 1 ? lowestAgreement - 1 : -1
+    let lowestGain = max(gain.lowerBound, lowestGainByAgreement)
+    let estimatedGain = accuracy.student.value - accuracy.teacher.value
+    return Lead(
+      estimate: estimatedGain + accuracyLossMax, low: lowestGain + accuracyLossMax,
+      high: gain.upperBound + accuracyLossMax)
   }
 
-  /// - Parameter doubts: reservations that make every figure doubtful.
+  /// Sets `outcome`, `reservations` and `moreImages` from the measurements.
+  ///
+  /// - Parameters:
+  ///   - doubts: reservations that make every figure doubtful.
+  ///   - isWeakWithFallback: whether a class stays weak even if the teacher gets the unsure images.
   mutating func decide(doubts: [String], isWeakWithFallback: Bool) {
-    reservations = doubts + WeakClass.sentences(about: weakClasses ?? [])
+    reservations = doubts + weakClassReservations
+    var beatsConstant = beatsMajority
+    var mayBeatConstant = agreement.student.value > agreement.majority.value
+    var sampleSize = agreement.student.total
+    if restsOnLabels, let accuracy {
+      // A student that has learned the corrections of a poor teacher rarely agrees with it.
+      let constantAccuracy = accuracy.majority?.value ?? 1
+      if accuracy.student.interval.lowerBound > constantAccuracy { beatsConstant = true }
+      if accuracy.student.value > constantAccuracy { mayBeatConstant = true }
+      sampleSize = accuracy.student.total
+    }
     let lead = lead()
-    // A student that has learned the corrections of a poor teacher rarely agrees with it.
-    let labels = restsOnLabels ? accuracy.map { ($0.student, $0.majority?.value ?? 1) } : nil
-    let beatsConstant = beatsMajority || labels.map { $0.interval.lowerBound > $1 } == true
-    let mayBeatConstant =
-      agreement.student.value > agreement.majority.value || labels.map { $0.value > $1 } == true
-    let isOpen = mayBeatConstant && weakClasses == nil && lead.high >= 0
-    let isHelped = beatsMajority && fallbackShare ?? 1 <= 0.5 && !isWeakWithFallback
+    let mayBeGoodEnough = mayBeatConstant && weakClasses == nil && lead.high >= 0
+    let fallbackHelps = beatsMajority && (fallbackShare ?? 1) <= 0.5 && !isWeakWithFallback
     if agreement.student.total < Self.validationMin {
       outcome = .unknown
-    } else if isOpen, lead.low >= 0, beatsConstant {
+    } else if mayBeGoodEnough, lead.low >= 0, beatsConstant {
       outcome = doubts.isEmpty ? .goodEnough : .unknown
-    } else if isHelped, lead.estimate < 0 || !isOpen {
+    } else if fallbackHelps, lead.estimate < 0 || !mayBeGoodEnough {
       outcome = doubts.isEmpty ? .needsFallback : .unknown
     } else {
-      outcome = isOpen ? .unknown : .notGoodEnough
+      outcome = mayBeGoodEnough ? .unknown : .notGoodEnough
     }
-    let images = Double(labels?.0.total ?? agreement.student.total)
-    guard isOpen, lead.low < 0, case let most = 100_000 / images, most > 1 else { return }
-    let scale = bisect(1...most) { scale in
-      let (_, low, high) = self.lead(scaledBy: scale)
-      return low >= 0 || high < 0
-    }
-    moreImages = scale < 0.99 * most ? Int(((scale - 1) * images).rounded(.up)) : nil
+    if mayBeGoodEnough, lead.low < 0 { moreImages = imagesToDecide(beyond: sampleSize) }
   }
 
-  /// The reservations that do not rest on the teacher being right.
-  public var doubts: [String] {
-    reservations.dropLast(WeakClass.sentences(about: weakClasses ?? []).count)
+  /// How many more images would put the interval on one side of the bar, if the result on them is
+  /// the same. It is nil if a sample of 100,000 images would not do.
+  private func imagesToDecide(beyond sampleSize: Int) -> Int? {
+    let images = Double(sampleSize)
+    let scaleMax = 100_000 / images
+    guard scaleMax > 1 else { return nil }
+    let scale = bisect(1...scaleMax) { lead(scaledBy: $0).isDecisive }
+    guard scale < 0.99 * scaleMax else { return nil }
+    return Int(((scale - 1) * images).rounded(.up))
   }
+
+  /// The sentences about `weakClasses`, with which `reservations` ends.
+  private var weakClassReservations: [String] { WeakClass.sentences(about: weakClasses ?? []) }
+
+  /// The reservations that do not rest on the teacher being right.
+  public var doubts: [String] { reservations.dropLast(weakClassReservations.count) }
 
   /// Sentences about the limits of the result that, unlike `reservations`, do not change the
   /// outcome.
@@ -77,8 +109,10 @@ extension Verdict {
         "The student has not learned these answers, which no training image has:", names)
   }
 
-  /// The significant ones. A few labels have hardly any image of a rare class, so the teacher's
-  /// answers count even if the outcome rests on labels, unless those clear the class.
+  /// Finds the classes that are significantly weak.
+  ///
+  /// A few labels have hardly any image of a rare class, so the teacher's answers count even if the
+  /// outcome rests on labels, unless the labels clear the class.
   func findWeakClasses(_ classes: AnswerClasses, in answers: [EvaluatedImage]) -> [WeakClass] {
     func find(against expected: (EvaluatedImage) -> String?) -> [WeakClass] {
       let pairs = answers.compactMap { row in
@@ -89,17 +123,25 @@ extension Verdict {
     let againstTeacher = find { $0.isValidation ? $0.teacher : nil }
     guard restsOnLabels else { return againstTeacher }
     let againstLabels = find { $0.label }
-    let cleared = classes.cleared(
-      by: answers.compactMap { row in row.label.map { (row.teacher, row.student?.text, $0) } })
+    let labeled = answers.compactMap { row in
+      row.label.map {
+        AnswerClasses.LabeledAnswers(teacher: row.teacher, student: row.student?.text, label: $0)
+      }
+    }
+    let cleared = classes.cleared(by: labeled)
     let settled = Set(againstLabels.map(\.name) + cleared)
     return againstLabels + againstTeacher.filter { !settled.contains($0.name) }
   }
 
-  /// The images that the teacher gave no valid answer about may all be of one kind.
-  var unansweredClasses: [String] {
-    let (unmeasured, measured) = (unmeasuredImages ?? 0, agreement.student.total)
+  /// A reservation if the teacher gave no valid answer about many validation images, which may all
+  /// be of one kind. Otherwise it is empty.
+  var unansweredImagesReservation: [String] {
+    let unmeasured = unmeasuredImages ?? 0
+    let measured = agreement.student.total
     let absent = classes.filter { $0.student.total == 0 && $0.examples == 0 }.prefix(20).map(\.name)
-    guard unmeasured * (absent.isEmpty ? 10 : 50) > measured + unmeasured else { return [] }
+    // More than 10 % are too many, or more than 2 % if they may be the images of an absent class.
+    let oneIn = absent.isEmpty ? 10 : 50
+    guard unmeasured * oneIn > measured + unmeasured else { return [] }
     return [
       "The teacher gave no valid answer about \(unmeasured) of \(measured + unmeasured) validation "
         + "images"

@@ -26,7 +26,7 @@ extension Verdict {
     public struct Image: Sendable {
       public var teacher: String
       public var student: String
-      /// Nil if they agree, or nobody has decided yet.
+      /// This is nil if the two agree, or if nobody has decided yet.
       public var decision: Decision?
 
       public init(teacher: String, student: String, decision: Decision?) {
@@ -50,28 +50,29 @@ extension Verdict {
     /// The images of the sample before the first disagreement that is not decided.
     public private(set) var images = 0
     public private(set) var decisions = 0
-    /// Where only the student is right, and where only the teacher is.
+    /// The number of images on which only the student is right, and on which only the teacher is.
     public private(set) var wins = 0
     public private(set) var losses = 0
-    /// Where the person could not tell; absent if there is no such image.
+    /// The number of images on which the person could not tell. It is absent if there is none.
     public private(set) var cannotTell: Int?
     /// The 95 % confidence interval of the student's accuracy minus the teacher's. It holds
     /// whenever the person stops, also if that is because of the result, and whoever is right where
     /// the person could not tell.
     public private(set) var difference = -1.0...1.0
-    /// Absent unless the interval shows it.
+    /// The more accurate model. It is absent unless the interval shows which one that is.
     public private(set) var better: Model?
     /// True if the sample has images that were left after the difficult ones had been
     /// selected. It may then show that the student is not good enough, but not that it is.
     public var favorsStudent: Bool?
-    /// Significant or not, since the target may change later.
+    /// All weak classes, whether they are significant or not, because the target may change later.
     fileprivate var weakClasses: [WeakClass]?
-    /// See `AnswerClasses.cleared(by:)`.
+    /// The classes about which the person has sided with the student
+    /// (`AnswerClasses.cleared(by:)`).
     fileprivate var clearedClasses: [String]?
     /// The missed classes in a review of comd 2.0.0, each with its counts.
     fileprivate var missed: [String]?
 
-    /// - Parameter sample: in the order in which it was drawn.
+    /// - Parameter sample: the images, in the order in which they were drawn.
     public init(_ task: ImageTask, _ sample: [Image]) {
       let known = sample.prefix { $0.decision != nil || task.agree($0.teacher, $0.student) }
       let decided = known.compactMap(\.decision)
@@ -86,12 +87,18 @@ extension Verdict {
       let best = sequentialPairedInterval(
         wins: wins + unknown, losses: losses, of: images, risk: 0.05)
       difference = worst.lowerBound...max(worst.lowerBound, best.upperBound)
-      better = difference.lowerBound > 0 ? .student : difference.upperBound < 0 ? .teacher : nil
+      if difference.lowerBound > 0 {
+        better = .student
+      } else if difference.upperBound < 0 {
+        better = .teacher
+      }
       let classes = AnswerClasses(task)
       weakClasses = classes.weakClasses(
         known.map { AnswerClasses.Pair(expected: $0.expected, given: $0.student) })
-      clearedClasses = classes.cleared(
-        by: known.filter { $0.decision != nil }.map { ($0.teacher, $0.student, $0.expected) })
+      let labeled = known.filter { $0.decision != nil }.map {
+        AnswerClasses.LabeledAnswers(teacher: $0.teacher, student: $0.student, label: $0.expected)
+      }
+      clearedClasses = classes.cleared(by: labeled)
     }
 
     fileprivate var sentences: [String] {
@@ -137,8 +144,9 @@ extension Verdict {
     (review?.sentences ?? []) + WeakClass.sentences(about: weakClassesAfterReview)
   }
 
-  /// Those that the review has found. If the outcome rests on it, they include those of the
-  /// validation set, which the review may not have reached, unless it has cleared them.
+  /// The weak classes that the review has found. If the outcome rests on the review, they include
+  /// those of the validation set, which the review may not have reached, unless it has cleared
+  /// them.
   private var weakClassesAfterReview: [WeakClass] {
     let found = (review?.weakClasses ?? []).filter { $0.isSignificant(target: agreementMin) }
     guard restsOnReview else { return found }

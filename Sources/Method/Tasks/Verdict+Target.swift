@@ -24,6 +24,6 @@ extension Verdict {
     rounded((1 + target) / 2)
   }
 
-  /// To the decimal number that a user would type.
+  /// Rounds to six decimals, which gives the number that a user would type.
   private static func rounded(_ value: Double) -> Double { (value * 1e6).rounded() / 1e6 }
 }

@@ -1,7 +1,7 @@
-import Distillation
-public import Domain
+import ComdDistillation
+public import ComdDomain
 import Foundation
-import JSON
+import ComdJSON
 
 /// Whether a task's student can be used, and the measurements behind that. It is `verdict` in
 /// `report.json`; fractions are from 0 to 1.
@@ -9,7 +9,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   public enum Outcome: String, Codable, Sendable {
     /// The whole confidence interval is on the good side, and there is no reservation.
     case goodEnough = "good-enough"
-    /// Not good enough alone, but with the teacher for at most half of the images.
+    /// The student is not good enough alone, but it is if the teacher gets at most half of the
+    /// images.
     case needsFallback = "needs-fallback"
     case notGoodEnough = "not-good-enough"
     /// The validation set cannot tell: see `moreImages` and `reservations`.
@@ -32,7 +33,7 @@ public struct Verdict: Codable, Equatable, Sendable {
     var size: Double { max(0, min(effective ?? .infinity, Double(total))) }
     var tail: Double { 0.025 / Double(max(1, students ?? 1)) }
 
-    /// For a sample that is this many times as large.
+    /// The interval of the same proportion in a sample that is `scale` times as large.
     func interval(scaledBy scale: Double) -> ClosedRange<Double> {
       guard (0...1).contains(value) else { return 0...1 }
       return exactInterval(value * size * scale, of: size * scale, tail: tail)
@@ -43,35 +44,39 @@ public struct Verdict: Codable, Equatable, Sendable {
   public struct Agreement: Codable, Equatable, Sendable {
     public var name: String
     public var student: Proportion
-    /// The student before fine-tuning; absent for a classifier whose encoder is frozen.
+    /// The agreement of the student before fine-tuning. It is absent for a classifier whose encoder
+    /// is frozen.
     public var untrained: Proportion?
-    /// Of always giving the most frequent answer of the training set.
+    /// The agreement of a model that always gives the most frequent answer of the training set.
     public var majority: Proportion
-    /// For a class: its images in the training set.
+    /// The number of training images of a class. It is absent for the total and for a field.
     public var examples: Int?
-    /// For free text: the student's character error rate against the teacher.
+    /// The student's character error rate against the teacher. It is absent unless the answers are
+    /// free text.
     public var characterErrorRate: Double?
   }
 
-  /// On the validation images that have a human label.
+  /// The accuracy of both models on the evaluated images that have a human label.
   public struct Accuracy: Codable, Equatable, Sendable {
     public var teacher: Proportion
     public var student: Proportion
     /// The labels that only the student gets right.
     public var wins: Int
-    /// Of always giving the most frequent label.
+    /// The accuracy of a model that always gives the most frequent label.
     public var majority: Proportion?
     /// False if the labeled images seem to have been chosen for a model's mistakes, so that these
     /// accuracies say nothing about the other images.
     public var isRepresentative: Bool
-    /// The same by the schema's field or, for free text, in total; absent for choices.
+    /// The accuracies in each field of the schema or, for free text, in total. They are absent for
+    /// choices.
     public var parts: [Part]?
 
     public struct Part: Codable, Equatable, Sendable {
       public var name: String
       public var teacher: Proportion
       public var student: Proportion
-      /// For free text: (student, teacher).
+      /// The character error rates of the student and the teacher, in this order. They are absent
+      /// unless the answers are free text.
       public var characterErrorRates: [Double]?
     }
 
@@ -92,16 +97,16 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var digest: Digest
     public var teacher: String
     public var student: String
-    /// The student's own, before Platt scaling.
+    /// The student's own confidence, before Platt scaling.
     public var confidence: Double
     public var label: String?
   }
 
   /// What a model costs, as measured in the run.
   public struct Speed: Codable, Equatable, Sendable {
-    /// Of one worker, or of an endpoint at the concurrency that the run reached.
+    /// The speed of one worker, or of an endpoint at the concurrency that the run reached.
     public var imagesPerSecond: Double?
-    /// Of one worker: weights, KV cache and activations.
+    /// The peak memory of one worker, with weights, KV cache and activations.
     public var peakBytes: Int?
     public var costPerImage: Double?
     public var isEndpoint: Bool
@@ -109,8 +114,10 @@ public struct Verdict: Codable, Equatable, Sendable {
     public init(
       imagesPerSecond: Double?, peakBytes: Int?, costPerImage: Double?, isEndpoint: Bool
     ) {
-      (self.imagesPerSecond, self.peakBytes) = (imagesPerSecond, peakBytes)
-      (self.costPerImage, self.isEndpoint) = (costPerImage, isEndpoint)
+      self.imagesPerSecond = imagesPerSecond
+      self.peakBytes = peakBytes
+      self.costPerImage = costPerImage
+      self.isEndpoint = isEndpoint
     }
   }
 
@@ -134,41 +141,41 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var weakClasses: [WeakClass]?
   /// The choices, enum values and tags without a training image; absent if there is none.
   public var untrainedClasses: [String]?
-  /// Absent if none was found.
+  /// The signs that the validation set flatters the student. The key is absent if none was found.
   public var gaps: [AgreementGap]?
   public var prompt: String
   public var agreement: Agreement
-  /// By the teacher's class, or by the schema's field.
+  /// The agreement within each of the teacher's classes, and in each field of the schema.
   public var classes: [Agreement] = []
   public var fields: [Agreement] = []
-  /// Absent unless the schema has a multi-label field.
+  /// The precision and recall of each tag. The key is absent unless the schema has a multi-label
+  /// field.
   public var tags: [Tag]?
-  /// (teacher's class, student's class), in the order of `classes`.
+  /// The confusion matrix, with a row for each class of the teacher and a column for each class of
+  /// the student, in the order of `classes`.
   public var confusion: [[Int]] = []
   /// With more classes, `confusion` is empty: it would make a report of many megabytes.
   static let confusionClassesMax = 200
   public var accuracy: Accuracy?
-  /// From `comd review`, and the outcome that the verdict had without it.
+  /// The result of `comd review`, and the outcome that the verdict had without it.
   public internal(set) var review: Review?
   var outcomeBeforeReview: Outcome?
   /// The fraction of the validation set that a fallback sends to the teacher; absent if the set is
   /// too small to choose a threshold.
   public var fallbackShare: Double?
-  /// The most confident first.
+  /// A few disagreements with the teacher, beginning with those of which the student is most
+  /// confident.
   public var disagreements: [Disagreement]
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
   public var trainingImages: Int
   /// Images of the folder that `max_teacher_requests` left unused.
   public var unusedImages = 0
-  /// The resolution that the student had before it was shrunk; absent if it was not, or if the
-  /// images are so small that it still sees all their pixels.
-  public var fullResolution: Int?
   /// How the input of a vision-language student was chosen; absent if it was given.
   public var input: InputTrial?
   public var teacher: Speed?
   public var student: Speed?
-  /// Absent if the student is a vision-language model.
+  /// How the classifier was chosen. It is absent if the student is a vision-language model.
   public var classifier: ClassifierReport?
   /// After how many images the student has saved what the run cost: in requests to an endpoint,
   /// otherwise in compute time. Absent if it saves nothing.
@@ -181,9 +188,9 @@ extension Verdict {
   /// - Parameters:
   ///   - training: the answers that the student was fine-tuned on.
   ///   - hasBaseline: whether there was a student before fine-tuning.
-  ///   - students: see `Proportion`.
+  ///   - students: how many students have been measured on these images, or nil for one.
   ///   - leaks: sentences about why the validation set may not be new to the student.
-  ///   - target: see `agreementMin`.
+  ///   - target: the agreement that the user has asked for.
   public init(
     _ task: ImageTask, _ answers: [EvaluatedImage], training: [String], hasBaseline: Bool = true,
     students: Int? = nil, leaks: [String] = [], gaps: [AgreementGap] = [],
@@ -234,16 +241,18 @@ extension Verdict {
     untrainedClasses = nilIfEmpty(answerClasses.absent(from: training))
     weakClasses = nilIfEmpty(findWeakClasses(answerClasses, in: answers))
     let withFallback = rows.map { row in
-      let isSent = row.student?.confidence ?? 0 < threshold ?? 0
+      let confidence = row.student?.confidence ?? 0
+      let isSent = confidence < (threshold ?? 0)
       return AnswerClasses.Pair(
         expected: row.teacher ?? "", given: isSent ? row.teacher : row.student?.text)
     }
     let seriousGaps = gaps.filter { $0.undermines(target: target) }
-    decide(
-      doubts: leaks + seriousGaps.map(\.sentence) + (restsOnLabels ? [] : unansweredClasses),
-      isWeakWithFallback: answerClasses.weakClasses(withFallback).contains {
-        $0.isSignificant(target: target)
-      })
+    var doubts = leaks + seriousGaps.map(\.sentence)
+    if !restsOnLabels { doubts += unansweredImagesReservation }
+    let isWeakWithFallback = answerClasses.weakClasses(withFallback).contains {
+      $0.isSignificant(target: target)
+    }
+    decide(doubts: doubts, isWeakWithFallback: isWeakWithFallback)
   }
 }
 
@@ -264,9 +273,9 @@ extension Verdict.Speed {
   /// output always came from the feature cache.
   ///
   /// - Parameters:
-  ///   - cost: of the model's answers.
-  ///   - earlier: of a model with a vision encoder of the same shape. A frozen encoder runs only
-  ///     in the first evaluation, so its time is taken from there.
+  ///   - cost: what the model's answers have cost.
+  ///   - earlier: the cost of a model with a vision encoder of the same shape. A frozen encoder
+  ///     runs only in the first evaluation, so its time is taken from there.
   public init(_ cost: WorkCost, earlier: WorkCost = WorkCost()) {
     func encoderSeconds(_ cost: WorkCost) -> Double? {
       let encoded = cost.images - cost.imagesCached
@@ -290,29 +299,29 @@ extension Verdict.Accuracy {
     func studentIsRight(_ row: EvaluatedImage) -> Bool { task.agree(row.student?.text, row.label) }
     // In a random sample, the models agree as often as on the other images.
     let others = answers.filter { $0.label == nil && $0.teacher != nil }
-    let agreement = [labeled, others].map { rows in
+    func agreement(on rows: [EvaluatedImage]) -> ClosedRange<Double> {
       Verdict.Proportion(of: rows) { task.agree($0.student?.text, $0.teacher) }.interval
     }
+    let agreesAsOften = agreement(on: labeled).overlaps(agreement(on: others))
     let teacher = Verdict.Proportion(of: labeled, where: teacherIsRight)
     let majority = mostFrequent(labeled.compactMap(\.label)) { task.value(of: $0) }
     self.init(
       teacher: teacher, student: Verdict.Proportion(of: labeled, where: studentIsRight),
       wins: labeled.count { studentIsRight($0) && !teacherIsRight($0) },
       majority: Verdict.Proportion(of: labeled) { task.agree(majority, $0.label) },
-      isRepresentative: agreement[0].overlaps(agreement[1])
-        && !areCorrections(teacher, unlabeled: others.count))
+      isRepresentative: agreesAsOften && !areCorrections(teacher, unlabeled: others.count))
     guard task.choices == nil else { return }
     parts = (task.fields.isEmpty ? [[]] : task.fields).map { field in
-      let models: [(EvaluatedImage) -> String?] = [{ $0.student?.text }, { $0.teacher }]
-      let shares = models.map { answer in
+      func accuracy(of answer: (EvaluatedImage) -> String?) -> Verdict.Proportion {
         Verdict.Proportion(of: labeled) { task.agree(answer($0), $0.label, at: field) }
       }
-      let rates = models.compactMap { answer in
+      func errorRate(of answer: (EvaluatedImage) -> String?) -> Double? {
         task.characterErrorRate(labeled.map { (answer($0), $0.label) }, at: field)
       }
+      let rates = [errorRate(of: \.student?.text), errorRate(of: \.teacher)].compactMap(\.self)
       return Part(
-        name: field.joined(separator: "."), teacher: shares[1], student: shares[0],
-        characterErrorRates: rates.isEmpty ? nil : rates)
+        name: field.joined(separator: "."), teacher: accuracy(of: \.teacher),
+        student: accuracy(of: \.student?.text), characterErrorRates: nilIfEmpty(rates))
     }
   }
 }

@@ -1430,7 +1430,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[26] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[25] =
 {
   {
     "batch",
@@ -1649,18 +1649,6 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[2
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "encoder_teacher",
-    20,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BYTES,
-    0,   /* quantifier_offset */
-    offsetof(Comd__TrainingRecipe, encoder_teacher),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "crop_scale",
     21,
     PROTOBUF_C_LABEL_NONE,
@@ -1752,22 +1740,21 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   6,   /* field[6] = beta2 */
   11,   /* field[11] = checkpoint_every */
   8,   /* field[8] = clip_norm */
-  21,   /* field[21] = color_jitter */
-  19,   /* field[19] = crop_scale */
-  18,   /* field[18] = encoder_teacher */
+  20,   /* field[20] = color_jitter */
+  18,   /* field[18] = crop_scale */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
-  20,   /* field[20] = flips */
+  19,   /* field[19] = flips */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
-  24,   /* field[24] = inference_precision */
+  23,   /* field[23] = inference_precision */
   1,   /* field[1] = learning_rate */
   16,   /* field[16] = optimizer_replicas */
   14,   /* field[14] = precision */
-  22,   /* field[22] = projector_learning_rate */
-  25,   /* field[25] = saves_bf16 */
+  21,   /* field[21] = projector_learning_rate */
+  24,   /* field[24] = saves_bf16 */
   12,   /* field[12] = seed */
-  23,   /* field[23] = stops_early */
+  22,   /* field[22] = stops_early */
   9,   /* field[9] = trained */
   10,   /* field[10] = virtual_ranks */
   2,   /* field[2] = warmup_ratio */
@@ -1776,8 +1763,8 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 20, 18 },
-  { 0, 26 }
+  { 21, 18 },
+  { 0, 25 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1787,7 +1774,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  26,
+  25,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   2,  comd__training_recipe__number_ranges,

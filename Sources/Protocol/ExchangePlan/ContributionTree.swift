@@ -48,8 +48,10 @@ package struct ContributionTree: Hashable, Sendable {
     slots.append(Slot(node: node, origin: origin))
     slotOfNode[node] = slot
     if case .sum(let left, let right) = origin {
-      (slots[left].parent, slots[left].sibling) = (slot, right)
-      (slots[right].parent, slots[right].sibling) = (slot, left)
+      slots[left].parent = slot
+      slots[left].sibling = right
+      slots[right].parent = slot
+      slots[right].sibling = left
     }
     return slot
   }

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// How a training run's ranks and shards are distributed, and the memory that this takes. It runs
 /// the real planning code for equally fast members.
@@ -30,7 +30,8 @@ public struct ExchangeCost {
     gradientFormat: FloatFormat = .f32
   ) {
     precondition(parameters > 0 && members > 0 && virtualRanks > 0, "numbers above 0 expected")
-    (self.parameters, self.replicaCount) = (parameters, replicaCount)
+    self.parameters = parameters
+    self.replicaCount = replicaCount
     self.gradientFormat = gradientFormat
     let ranks = rankOwners(
       virtualRanks: virtualRanks, paces: Array(repeating: 1, count: members))
@@ -52,7 +53,8 @@ public struct ExchangeCost {
 
   /// The maximum over all members.
   public var memory: Memory {
-    let (members, vector) = (plan.contributions.indices, 4 * parameters)
+    let members = plan.contributions.indices
+    let vector = 4 * parameters
     let shares = members.map { member -> (kept: Int, owned: Int) in
       shards.indices.reduce(into: (0, 0)) { share, shard in
         let bytes = bytesOfShard(shard)

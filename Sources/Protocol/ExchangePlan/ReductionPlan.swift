@@ -76,7 +76,7 @@ public struct ReductionPlan: Hashable, Sendable {
   /// Distributes the ranks over equally fast members.
   public init(virtualRanks: Int, evenlyOver members: Int) {
     self.init(
-      rankOwners: ExchangePlan.rankOwners(
+      rankOwners: ComdExchangePlan.rankOwners(
         virtualRanks: virtualRanks, paces: Array(repeating: 1, count: members)),
       shardOwners: [0], members: members)
   }
@@ -106,7 +106,8 @@ public struct ReductionPlan: Hashable, Sendable {
   public var vectorsMax: Int {
     contributions.indices.map { member in
       let program = localProgram(member: member)
-      var (alive, most) = (0, 0)
+      var alive = 0
+      var most = 0
       for (instruction, next) in zip(program, program.dropFirst()) {
         switch instruction {
         case .push where next == .add: alive += 1  // the next instruction frees it

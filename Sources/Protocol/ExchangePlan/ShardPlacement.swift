@@ -1,4 +1,4 @@
-package import Domain
+package import ComdDomain
 
 /// The number of shards of a vector: few enough that each is worth a message, enough that even in a
 /// large group all members get equal shares to within a few percent.
@@ -118,7 +118,8 @@ private func rankCaps(virtualRanks: Int, paces: [Double], end: Double) -> [Int] 
 
 /// How many maximal subtrees of the summation tree make up these ranks.
 func subtrees(in ranks: Range<Int>, of virtualRanks: Int) -> Int {
-  var (count, start) = (0, ranks.lowerBound)
+  var count = 0
+  var start = ranks.lowerBound
   while start < ranks.upperBound {
     var size = 1
     // The last node of a level may extend beyond the last rank.
@@ -147,7 +148,8 @@ package struct ShardPlacement {
     package var isLeaving: Bool
 
     package init(isWhole: Bool, isLeaving: Bool) {
-      (self.isWhole, self.isLeaving) = (isWhole, isLeaving)
+      self.isWhole = isWhole
+      self.isLeaving = isLeaving
     }
   }
 

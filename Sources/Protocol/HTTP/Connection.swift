@@ -29,7 +29,9 @@ final class Connection: ChannelInboundHandler {
   private(set) var waiting: (for: HTTPRules.Awaited, since: NIODeadline)?
 
   init(_ channel: any Channel, of server: Connections) {
-    (self.channel, self.server, reader) = (channel, server, RequestReader(server.rules))
+    self.channel = channel
+    self.server = server
+    reader = RequestReader(server.rules)
   }
 
   /// Whether the connection is closed and holds no more memory.
@@ -123,7 +125,8 @@ final class Connection: ChannelInboundHandler {
 
   /// Starts the task that runs the handler and passes its reply back to the event loop.
   private func reply(to head: RequestHead, _ body: [UInt8]) -> Task<Void, Never> {
-    let (handler, peer) = (server.handler, channel.remoteAddress?.ipAddress ?? "")
+    let handler = server.handler
+    let peer = channel.remoteAddress?.ipAddress ?? ""
     let sender = HTTPSender(of: head, peer: peer, isPrivate: server.isPrivate)
     let this = NIOLoopBound(self, eventLoop: channel.eventLoop)
     return Task {

@@ -11,7 +11,9 @@ final class Connections {
   private var isCheckScheduled = false
 
   init(rules: HTTPRules, isPrivate: Bool, handler: @escaping HTTPServer.Handler) {
-    (self.rules, self.isPrivate, self.handler) = (rules, isPrivate, handler)
+    self.rules = rules
+    self.isPrivate = isPrivate
+    self.handler = handler
   }
 
   func accept(_ channel: any Channel) throws {

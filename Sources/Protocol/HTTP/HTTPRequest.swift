@@ -6,7 +6,10 @@ struct HTTPProblem: Error {
   var status: Int
   var message: String
 
-  init(_ status: Int, _ message: String) { (self.status, self.message) = (status, message) }
+  init(_ status: Int, _ message: String) {
+    self.status = status
+    self.message = message
+  }
 }
 
 public struct HTTPRequest: Sendable {
@@ -64,7 +67,8 @@ struct RequestHead {
     guard [.http1_1, .http1_0].contains(head.version) else { throw .unsupportedVersion }
     isOldVersion = head.version == .http1_0
     let target = head.uri.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
-    (path, query) = (String(target[0]), target.count > 1 ? String(target[1]) : "")
+    path = String(target[0])
+    query = target.count > 1 ? String(target[1]) : ""
     // A repeated single-value header now contains a comma, so it matches no valid value.
     fields = Dictionary(
       head.headers.map { ($0.name.lowercased(), $0.value.trimmingCharacters(in: [" ", "\t"])) }

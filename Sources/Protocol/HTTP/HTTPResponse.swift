@@ -13,7 +13,9 @@ public struct HTTPResponse: Sendable {
   public var body: Body
 
   public init(status: Int = 200, fields: [String: String], body: Body) {
-    (self.status, self.fields, self.body) = (status, fields, body)
+    self.status = status
+    self.fields = fields
+    self.body = body
   }
 
   init(_ problem: HTTPProblem) {

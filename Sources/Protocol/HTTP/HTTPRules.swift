@@ -1,4 +1,4 @@
-import COpenFiles
+import CComdOpenFiles
 import Glibc
 
 /// The limits and access rules of both HTTP servers, the dashboard and `comd serve`. All of their

@@ -30,7 +30,8 @@ public struct HTTPServer: Sendable {
 
   init(host: String?, port: UInt16, rules: HTTPRules) {
     addresses = host.map { [$0] } ?? ["::", "0.0.0.0"]
-    (self.port, self.rules) = (port, rules)
+    self.port = port
+    self.rules = rules
   }
 
   /// Serves until cancelled.
@@ -40,7 +41,8 @@ public struct HTTPServer: Sendable {
   public func run(
     onListening: (UInt16) throws -> Void = { _ in }, _ handler: @escaping Handler
   ) async throws {
-    let (rules, isPrivate) = (rules, addresses.allSatisfy(isLoopback))
+    let rules = rules
+    let isPrivate = addresses.allSatisfy(isLoopback)
     let connections = try await loop.submit {
       NIOLoopBound(
         Connections(rules: rules, isPrivate: isPrivate, handler: handler), eventLoop: loop)

@@ -47,7 +47,11 @@ final class RequestReader: ChannelInboundHandler {
   }
 
   /// Frees all requests.
-  func discard() { (head, body, finished) = (nil, [], []) }
+  func discard() {
+    head = nil
+    body = []
+    finished = []
+  }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     guard problem == nil else { return }
@@ -66,7 +70,9 @@ final class RequestReader: ChannelInboundHandler {
         body += part.readableBytesView
       case .end:
         if let head { finished.append((head, body)) }
-        (head, body, hasBegun) = (nil, [], false)
+        head = nil
+        body = []
+        hasBegun = false
       }
     } catch {
       problem = error

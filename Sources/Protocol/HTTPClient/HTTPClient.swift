@@ -1,7 +1,7 @@
-import CCurl
+import CComdCurl
 package import Foundation
-import Locations
-import Locks
+import ComdLocations
+import ComdLocks
 
 /// A server's reply to a request.
 package struct HTTPReply: Sendable {
@@ -19,11 +19,9 @@ package struct HTTPReply: Sendable {
 
 /// Why a request got no reply, with libcurl's message.
 package struct HTTPFailure: Error, CustomStringConvertible {
-  package enum Kind { case away, cut, late, unreadable, wrong }
+  package enum Kind { case away, cut, late, unreadable, wrong, untrustedCertificate }
   package var kind: Kind
   package var description: String
-  /// Whether the server's TLS certificate is not trusted.
-  package var isDistrust: Bool { kind == .wrong && description.contains("certificate") }
 }
 
 private let redirectionsMax = 5
@@ -74,6 +72,7 @@ private struct Destination {
       case COMD_HTTP_LATE: .late
       case COMD_HTTP_UNREADABLE: .unreadable
       case COMD_HTTP_WRONG: .wrong
+      case COMD_HTTP_UNTRUSTED: .untrustedCertificate
       default: .away
       }
     let text = proxySecrets.reduce(message) { $0.replacing($1.url, with: $1.redacted.description) }
@@ -230,7 +229,8 @@ package func httpGet(
       reply.data = destination.filter(status: reply.status, route: route).cleaned(data)
       return reply
     }
-    (destination.url, redirections) = (next, redirections + 1)
+    destination.url = next
+    redirections = redirections + 1
   }
 }
 

@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// The CURVE keys that may connect to a server, each with its holder's name. Changes apply from the
 /// next message on, also to open connections.

@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 
 /// Answers libzmq's ZAP requests (RFC 27), which ask for each handshake whether the peer may
 /// connect.

@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// A work queue for each connection of a server. Items of one connection are processed in order,
 /// those of different connections concurrently, so that a slow peer delays no other.

@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 
 /// A CURVE key pair, each half in Z85: 40 printable characters for 32 bytes.
 public struct CurveKeyPair: Hashable, Sendable, Codable {

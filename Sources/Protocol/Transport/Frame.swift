@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 
 /// One part of a message: immutable bytes.
 ///

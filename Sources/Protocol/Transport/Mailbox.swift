@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// A bounded queue from a socket's thread to one consumer.
 ///

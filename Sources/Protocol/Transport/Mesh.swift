@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// The address and key of a mesh's member.
 public struct MeshPeer: Hashable, Sendable {

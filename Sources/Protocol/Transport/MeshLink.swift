@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 
 extension MeshLoop {
   /// The outgoing connection to one member.

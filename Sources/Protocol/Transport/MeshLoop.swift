@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 
 /// The event loop of the mesh's thread.
 final class MeshLoop {
@@ -43,7 +43,8 @@ final class MeshLoop {
       }
       plainName = nil
     case .plainForBenchmarks(let name):
-      (secrets, authenticator) = (nil, nil)
+      secrets = nil
+      authenticator = nil
       plainName = name
     }
     router = try Socket(context, type: ZMQ_ROUTER)

@@ -1,4 +1,4 @@
-import COpenSSL
+import CComdOpenSSL
 
 /// The secrets that two members of a mesh share. Each derives them from its own secret key and the
 /// other's public key (X25519, then HKDF-SHA256), so that nothing secret is sent.

@@ -1,5 +1,5 @@
-import CZeroMQ
-import Locks
+import CComdZeroMQ
+import ComdLocks
 
 /// How a client and its server authenticate each other.
 public enum ClientSecurity: Sendable {
@@ -47,7 +47,9 @@ public final class MessageClient: Sendable {
     endpoint: String, security: ClientSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
     let loop = try ClientLoop(endpoint: endpoint, security: security, limits: limits)
-    (events, outbox, target) = (loop.events, loop.outbox, loop.target)
+    events = loop.events
+    outbox = loop.outbox
+    target = loop.target
     thread.start("zmq client", loop.run)
   }
 
@@ -171,7 +173,11 @@ final class ClientLoop {
     while let event = monitor.receiveEvent() {
       switch event.kind {
       case ZMQ_EVENT_HANDSHAKE_SUCCEEDED:
-        (connected, refused, retryAt, checkAt, unreachable) = (true, false, nil, nil, nil)
+        connected = true
+        refused = false
+        retryAt = nil
+        checkAt = nil
+        unreachable = nil
         outbox.open()
         events.put([(.connected, 0)])
       case ZMQ_EVENT_DISCONNECTED where connected: disconnected()
@@ -187,7 +193,8 @@ final class ClientLoop {
   }
 
   private func disconnected() {
-    (connected, checkAt) = (false, .now + Self.checkAfter)
+    connected = false
+    checkAt = .now + Self.checkAfter
     // After a move, this event may refer to the old connection although the new one is already up.
     // Only another handshake can confirm that.
     retryAt = .now + limits.reconnectMax
@@ -203,7 +210,9 @@ final class ClientLoop {
     dealer.disconnect(endpoint)
     if connected { disconnected() }
     endpoint = target
-    (retryAt, refused, unreachable) = (.now, false, nil)
+    retryAt = .now
+    refused = false
+    unreachable = nil
   }
 
   /// Milliseconds until the next check or reconnect; nil when none is planned.
@@ -216,7 +225,7 @@ final class ClientLoop {
   /// Diagnoses why there is no connection, and resolves the host name again if that is the cause.
   private func checkConnection() {
     guard let due = checkAt, due <= ContinuousClock.now else { return }
-    if !refused, let reason = Transport.unreachable(among: [endpoint])[0] {
+    if !refused, let reason = ComdTransport.unreachable(among: [endpoint])[0] {
       if reason != unreachable { events.put([(.unreachable(reason.description), 0)]) }
       unreachable = reason
       retryAt = .now

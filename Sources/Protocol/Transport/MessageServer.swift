@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// One TCP connection of a peer. After a reconnect, the peer has a new one.
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
@@ -58,7 +58,9 @@ public final class MessageServer: Sendable {
     endpoint: String, security: ServerSecurity, limits: SocketLimits = .control
   ) throws(TransportError) {
     let loop = try ServerLoop(endpoint: endpoint, security: security, limits: limits)
-    (self.endpoint, events, outbox) = (loop.endpoint, loop.events, loop.outbox)
+    self.endpoint = loop.endpoint
+    events = loop.events
+    outbox = loop.outbox
     refused = loop.refused
     thread.start("zmq server", loop.run)
   }

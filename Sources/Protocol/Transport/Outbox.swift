@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// A message on its way to the socket's thread.
 struct Outgoing: Sendable {

@@ -1,6 +1,6 @@
-import CZeroMQ
+import CComdZeroMQ
 import Glibc
-import Locks
+import ComdLocks
 
 /// The event loop of the server's thread; no other thread uses these sockets.
 final class ServerLoop {

@@ -1,5 +1,5 @@
-import COpenFiles
-import CZeroMQ
+import CComdOpenFiles
+import CComdZeroMQ
 import Glibc
 
 /// A server's connections that have not sent anything yet.

@@ -1,4 +1,4 @@
-import CZeroMQ
+import CComdZeroMQ
 import Glibc
 
 /// A libzmq context: its I/O threads and the names of its inproc endpoints.

@@ -1,6 +1,6 @@
-import CZeroMQ
+import CComdZeroMQ
 import Glibc
-import Locks
+import ComdLocks
 
 /// Wakes a socket's thread out of its poll; any thread may call it.
 final class WakeUp: Sendable {

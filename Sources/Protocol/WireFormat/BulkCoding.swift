@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The version of the bulk and peer messages. Each message carries it, because these sockets have
 /// no hello message.

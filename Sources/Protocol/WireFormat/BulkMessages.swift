@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Sent to the bulk socket of the coordinator, or of a worker that has a wanted blob. Blobs are
 /// identified by their SHA-256.

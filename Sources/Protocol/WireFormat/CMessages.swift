@@ -1,4 +1,4 @@
-import CProtocol
+import CComdProtocol
 
 // Access to protobuf-c messages through their descriptors. No other file in this module holds a
 // pointer. Using a field that `proto/` does not declare, or declares with another type, is a bug

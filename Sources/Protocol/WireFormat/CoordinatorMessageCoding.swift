@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 public func encode(_ message: CoordinatorMessage) -> [UInt8] {
   CMessageType.coordinatorMessage.pack { Wire.coordinatorMessage.write(message, $0) }

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 // Messages on a disk. A truncated proto3 message may still be valid, so each is followed by a
 // checksum of its type's name and its bytes.

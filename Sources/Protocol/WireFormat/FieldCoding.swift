@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Field codings. No range has a default: every field declares its own bounds.
 extension Wire {
@@ -80,9 +80,6 @@ extension Wire {
   // MARK: Bytes and strings
 
   static let digest = bytes("32 bytes", { Digest(bytes: $0) }, \.bytes)
-  static let optionalDigest: FieldCoding<Digest?> = bytes(
-    "0 or 32 bytes", { $0.isEmpty ? .some(nil) : Digest(bytes: $0).map { $0 } },
-    { $0?.bytes ?? [] })
   static let text = utf8(bytes: 0...WireLimits.textBytesMax)
   static let name = utf8(bytes: 1...WireLimits.nameBytesMax)
   /// A CURVE key in Z85.

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 extension Wire {
   static let assignment = message(Assignment.self) { field in
@@ -150,7 +150,8 @@ extension Wire {
   }
 
   static let jobFailure = oneOf(JobFailure.self) { kind in
-    let (blob, why) = (inner("digest", digest), inner("reason", reason))
+    let blob = inner("digest", digest)
+    let why = inner("reason", reason)
     let blobUnavailable = kind("blob_unavailable", JobFailure.blobUnavailable, with: blob, why)
     let imageUnreadable = kind("image_unreadable", JobFailure.imageUnreadable, with: blob, why)
     let modelUnusable = kind("model_unusable", JobFailure.modelUnusable, with: blob, why)

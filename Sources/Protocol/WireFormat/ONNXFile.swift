@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The bytes of an ONNX file: `proto/onnx.proto`.
 public func encode(_ graph: ONNXGraph) -> [UInt8] {
@@ -54,10 +54,12 @@ private func write(_ message: CMessage, _ node: ONNXGraph.Node) {
     switch attribute.value {
     case .float(let value):
       message["f"].choose()
-      (message["type"].bits, message["f"].bits) = (1, UInt64(value.bitPattern))
+      message["type"].bits = 1
+      message["f"].bits = UInt64(value.bitPattern)
     case .integer(let value):
       message["i"].choose()
-      (message["type"].bits, message["i"].bits) = (2, UInt64(truncatingIfNeeded: value))
+      message["type"].bits = 2
+      message["i"].bits = UInt64(truncatingIfNeeded: value)
     case .integers(let values):
       message["type"].bits = 7
       message["ints"].set(values)

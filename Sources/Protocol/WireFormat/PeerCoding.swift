@@ -1,5 +1,5 @@
-import CProtocol
-import Domain
+import CComdProtocol
+import ComdDomain
 
 /// Encodes the head of a message between members; a cell's values are sent as the payload.
 public func encode(_ message: PeerMessage) -> [UInt8] {

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 extension Wire {
   static let trainingPlan = message(TrainingPlan.self) { field in
@@ -35,7 +35,6 @@ extension Wire {
       "optimizer_replicas", \.optimizerReplicas, integer(0...WireLimits.membersMax))
     arguments.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
     arguments.adapters = try field("adapters", \.adapters, optional(adapters))
-    arguments.encoderTeacher = try field("encoder_teacher", \.encoderTeacher, optionalDigest)
     arguments.augmentation = try ImageAugmentation(
       cropScale: field("crop_scale", \.augmentation.cropScale, real(0.05...1)),
       flips: field("flips", \.augmentation.flips, flag),

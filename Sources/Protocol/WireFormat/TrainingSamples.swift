@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 private let header = Array("comd-samples-4\n".utf8)
 

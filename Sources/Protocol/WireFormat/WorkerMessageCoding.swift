@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 public func encode(_ message: WorkerMessage) -> [UInt8] {
   CMessageType.workerMessage.pack { Wire.workerMessage.write(message, $0) }

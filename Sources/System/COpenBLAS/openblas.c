@@ -10,8 +10,11 @@ static bool loaded;
 
 /// Fills `library`; returns what is missing, or NULL.
 static const char *load(const char *prefer) {
-  if (prefer) setenv("OPENBLAS_CORETYPE", prefer, 0);
+  // OpenBLAS reads the variable while it is loaded, so the environment is restored afterward.
+  bool sets_core = prefer && !getenv("OPENBLAS_CORETYPE");
+  if (sets_core) setenv("OPENBLAS_CORETYPE", prefer, 0);
   void *handle = dlopen("libopenblas.so.0", RTLD_NOW | RTLD_LOCAL);
+  if (sets_core) unsetenv("OPENBLAS_CORETYPE");
   if (!handle) return "libopenblas.so.0 cannot be loaded (package libopenblas0)";
   char *(*core)(void) = (char *(*)(void))dlsym(handle, "openblas_get_corename");
   char *(*config)(void) = (char *(*)(void))dlsym(handle, "openblas_get_config");

@@ -4,6 +4,8 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -15,7 +17,11 @@
 /// possible ones before they begin would take minutes, and they inherit the limit.
 static const rlim_t files_max = 1 << 16;
 
+/// False in a program that uses comd as a library, whose own listeners must not be limited.
+static atomic_bool limits_connections;
+
 void co_raise_open_files(void) {
+  limits_connections = true;
   struct rlimit limit;
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= files_max) return;
   limit.rlim_cur = limit.rlim_max < files_max ? limit.rlim_max : files_max;
@@ -31,6 +37,7 @@ int co_connections_end(void) {
 int accept4(int listener, struct sockaddr *restrict address, socklen_t *restrict length,
             int flags) {
   int connection = (int)syscall(SYS_accept4, listener, address, length, flags);
+  if (!limits_connections) return connection;
   if (connection >= 0 && connection < co_connections_end()) return connection;
   if (connection >= 0) {
     // Reset the connection, so that the kernel keeps no state for it.

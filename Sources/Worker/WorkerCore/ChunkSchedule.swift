@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Decides which chunk of a blob a worker requests next, and from which source. Does no I/O.
 ///
@@ -241,7 +241,9 @@ private struct Order {
   init(of count: Int, seed: UInt64) {
     self.count = count
     guard count > 1 else {
-      (start, step, inverse) = (0, 1, 1)
+      start = 0
+      step = 1
+      inverse = 1
       return
     }
     start = Int(seed % UInt64(count))
@@ -261,8 +263,10 @@ private struct Order {
 
   /// By the extended Euclidean algorithm; nil if the numbers have a common divisor.
   private static func inverse(of number: Int, modulo count: Int) -> Int? {
-    var (remainder, next) = (count, number)
-    var (factor, nextFactor) = (0, 1)
+    var remainder = count
+    var next = number
+    var factor = 0
+    var nextFactor = 1
     while next != 0 {
       let quotient = remainder / next
       (remainder, next) = (next, remainder - quotient * next)

@@ -1,5 +1,5 @@
-public import Domain
-import ExchangePlan
+public import ComdDomain
+import ComdExchangePlan
 
 // Weights, moments and master weights sent between members.
 

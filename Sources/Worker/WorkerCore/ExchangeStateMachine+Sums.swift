@@ -1,5 +1,5 @@
-public import Domain
-public import ExchangePlan
+public import ComdDomain
+public import ComdExchangePlan
 
 // Routing of partial sums to the shards' owners, and the vote.
 
@@ -47,7 +47,8 @@ extension ExchangeStateMachine {
     let owner = plan.shards[grid.shardOfCell[cell]].owner
     switch what {
     case .partial(let node):
-      let (tree, makers) = (reduction.tree, reduction.makers[owner])
+      let tree = reduction.tree
+      let makers = reduction.makers[owner]
       guard let slot = tree.slot(of: node), makers[slot] == sender,
         tree.destination(of: slot, makers, owner: owner) == me
       else { return [] }
@@ -77,8 +78,10 @@ extension ExchangeStateMachine {
   /// Reduces the sums assigned to this member, and forwards the operands of all other sums.
   func take(_ value: Value, at slot: Int, _ cell: Int) -> [Action] {
     guard let round, let reduction = round.reduction else { return [] }
-    let (me, shard) = (round.me, round.plan.shards[grid.shardOfCell[cell]])
-    let (tree, makers) = (reduction.tree, reduction.makers[shard.owner])
+    let me = round.me
+    let shard = round.plan.shards[grid.shardOfCell[cell]]
+    let tree = reduction.tree
+    let makers = reduction.makers[shard.owner]
     func send(_ value: Value, _ slot: Int) -> Action? {
       let target = tree.destination(of: slot, makers, owner: shard.owner)
       return target == me

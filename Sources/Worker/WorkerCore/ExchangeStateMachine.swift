@@ -1,5 +1,5 @@
-public import Domain
-public import ExchangePlan
+public import ComdDomain
+public import ComdExchangePlan
 
 /// The kind of data that one member sends to another for a cell of the vector.
 public enum PeerCell: Hashable, Sendable {

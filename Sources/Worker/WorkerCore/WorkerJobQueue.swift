@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The jobs of one worker: assigned, running, and finished ones whose results the coordinator has
 /// not acknowledged yet.

@@ -1,5 +1,5 @@
-import Domain
-import Locks
+import ComdDomain
+import ComdLocks
 
 /// The newest attempt at a step that this worker has seen. Everything that belongs to an older
 /// attempt is stale, and a rank that is being computed for one may stop.

@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import Locks
+import ComdLocks
 
 /// A worker's disk cache of blobs, complete and partly received, with a size limit.
 final class BlobCache: Sendable {
@@ -179,15 +179,19 @@ final class BlobCache: Sendable {
     guard bytes <= bytesMax else {
       throw BlobTransferError.tooLarge(blob, bytes: bytes, limit: bytesMax)
     }
-    let (gone, used, isNews) = state.withLock { state in
+    var used: Int64 = 0
+    var shouldWarn = false
+    let gone = state.withLock { state in
       let gone = state.ledger.evictUnused(for: bytes)
       state.ledger.note(blob, bytes: bytes)
-      let isOver = state.ledger.bytes > bytesMax
-      defer { state.hasWarned = isOver }
-      return (gone, state.ledger.bytes, isOver && !state.hasWarned)
+      used = state.ledger.bytes
+      let isOver = used > bytesMax
+      shouldWarn = isOver && !state.hasWarned
+      state.hasWarned = isOver
+      return gone
     }
     evict(gone)
-    if isNews {
+    if shouldWarn {
       log.warning(
         """
         the cache holds \(used) bytes, over its limit of \(bytesMax), and all of it is in use; \

@@ -1,10 +1,10 @@
-import Domain
-import Executors
-import BlobStore
+import ComdDomain
+import ComdExecutors
+import ComdBlobStore
 import Logging
-import WireFormat
-import Transport
-import WorkerCore
+import ComdWireFormat
+import ComdTransport
+import ComdWorkerCore
 
 extension BlobClient {
   func found(_ blob: Digest, size: Int64, _ sources: [BlobSource], _ list: [UInt8]) {

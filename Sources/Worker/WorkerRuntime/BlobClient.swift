@@ -1,10 +1,10 @@
-import Domain
-import Executors
-import BlobStore
+import ComdDomain
+import ComdExecutors
+import ComdBlobStore
 import Logging
-import WireFormat
-import Transport
-import WorkerCore
+import ComdWireFormat
+import ComdTransport
+import ComdWorkerCore
 
 /// Downloads blobs from other workers and from the coordinator, and uploads new ones to the
 /// coordinator, over bulk sockets.

@@ -1,7 +1,7 @@
-import Domain
-import BlobStore
-import WireFormat
-import WorkerCore
+import ComdDomain
+import ComdBlobStore
+import ComdWireFormat
+import ComdWorkerCore
 
 /// A blob that this worker is downloading.
 struct BlobDownload {
@@ -61,7 +61,8 @@ extension BlobDownload.Course {
   var isLarge: Bool { chunks.count >= 32 }
 
   func progress(at now: Moment) -> String {
-    let (here, seconds) = (schedule.here.count, max((now - begunAt).inSeconds, 0.001))
+    let here = schedule.here.count
+    let seconds = max((now - begunAt).inSeconds, 0.001)
     let rate = Double(here - hereBefore) * Double(chunkBytes) / 1_048_576 / seconds
     let left = Double(chunks.count - here) * Double(chunkBytes) / 1_048_576
     let size = "\(here) of \(chunks.count) MiB, \(Int(rate)) MiB/s"

@@ -1,9 +1,9 @@
-import Domain
-import Executors
-import BlobStore
+import ComdDomain
+import ComdExecutors
+import ComdBlobStore
 import Logging
-import WireFormat
-import Transport
+import ComdWireFormat
+import ComdTransport
 
 /// Serves the blobs in this worker's cache to other workers, on its own thread.
 ///
@@ -28,7 +28,8 @@ actor BlobShare {
 
   /// Answers requests until the socket is closed. A slow connection does not delay the others.
   func run() async {
-    let (queues, log) = (queues, log)
+    let queues = queues
+    let log = log
     await queues.serve(
       server,
       take: { incoming in

@@ -1,6 +1,6 @@
-import Domain
-import BlobStore
-import WireFormat
+import ComdDomain
+import ComdBlobStore
+import ComdWireFormat
 
 /// Why a blob could not be downloaded or uploaded.
 enum BlobTransferError: Error, CustomStringConvertible {

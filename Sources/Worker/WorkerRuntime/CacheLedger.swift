@@ -1,5 +1,5 @@
-import Domain
-import BlobStore
+import ComdDomain
+import ComdBlobStore
 
 /// Keeps track of the blobs in a worker's cache and chooses which to evict: the least recently
 /// used. Does no I/O.

@@ -1,9 +1,9 @@
-package import Domain
-import ExchangePlan
-import Kernels
-import WireFormat
-import Transport
-import WorkerCore
+package import ComdDomain
+import ComdExchangePlan
+import ComdKernels
+import ComdWireFormat
+import ComdTransport
+import ComdWorkerCore
 
 /// The values of a cell while they are being summed.
 struct Chunk: Sendable {
@@ -38,7 +38,7 @@ struct RunningCellVote {
 
   /// - Parameter part: the next of `FloatBuffer.parts`.
   mutating func take(_ part: FloatBuffer, on compute: Compute) {
-    sumOfSquares += Kernels.sumOfSquares(part, on: compute)
+    sumOfSquares += ComdKernels.sumOfSquares(part, on: compute)
     checksum.take(part)
   }
 }
@@ -84,7 +84,7 @@ struct ReplicaState: Sendable {
 /// A cell that a committed step changes.
 struct CellUpdate: Sendable {
   var cell: Int
-  /// Its elements in the parameter vector.
+  /// The range of its elements in the parameter vector.
   var range: Range<Int>
   var gradient: FloatBuffer
   /// Moments and master weights of this cell.
@@ -144,7 +144,8 @@ extension TreeNode {
 extension VectorCell {
   /// The header of a cell that a member sends in the open step.
   init(_ what: PeerCell, cell: Int, _ member: ExchangeStateMachine<Chunk>, _ plan: StepPlan) {
-    var (step, ranks) = (plan.step, [RankStatistics]())
+    var step = plan.step
+    var ranks = [RankStatistics]()
     let kind: CellKind
     switch what {
     case .partial(let node):
@@ -154,8 +155,12 @@ extension VectorCell {
     case .sum:
       kind = .sum
       ranks = member.statistics.compactMap { $0 }
-    case .state(let part, let version): (kind, step) = (.state(part), version)
-    case .change(let version): (kind, step) = (.change, version)
+    case .state(let part, let version):
+      kind = .state(part)
+      step = version
+    case .change(let version):
+      kind = .change
+      step = version
     }
     self.init(
       training: plan.training, attempt: plan.attempt, step: step, kind: kind, cell: cell,

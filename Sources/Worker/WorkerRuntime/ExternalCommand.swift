@@ -1,8 +1,8 @@
-import Executors
+import ComdExecutors
 import Foundation
-import Locations
-import Settings
-import Locks
+import ComdLocations
+import ComdSettings
+import ComdLocks
 
 /// A running command from this machine's engine settings, with all its child processes. They are
 /// terminated when this process exits, for whatever reason.
@@ -31,7 +31,8 @@ final class ExternalCommand: Sendable {
     var environment = childEnvironment(running: [command])
     for (name, variable) in shell.variables { environment[variable] = values[name] }
     environment["COMD_COMMAND"] = shell.line
-    let (input, log) = (Pipe(), try openToAppend(logPath))
+    let input = Pipe()
+    let log = try openToAppend(logPath)
     lifeline = Mutex(input.fileHandleForWriting)
     self.shell = try ChildProcess(
       program: "/bin/sh", ["-c", ChildProcess.supervisor], environment: environment, input: input,

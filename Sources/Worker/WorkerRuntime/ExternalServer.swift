@@ -1,8 +1,8 @@
-import Executors
-import Domain
-import Endpoints
+import ComdExecutors
+import ComdDomain
+import ComdEndpoints
 import Foundation
-import Locations
+import ComdLocations
 import Logging
 
 /// A local inference server for one model, started by the `engine.serve` command.

@@ -1,12 +1,12 @@
-import ChatTemplates
-import Executors
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdExecutors
+import ComdDomain
+import ComdFormats
 import Foundation
-import BlobStore
-import Locations
+import ComdBlobStore
+import ComdLocations
 import Logging
-import WireFormat
+import ComdWireFormat
 
 /// Fine-tunes a student with the `engine.train` command.
 struct ExternalTrainer: Sendable {
@@ -37,7 +37,7 @@ struct ExternalTrainer: Sendable {
     ]) { $1 }
     let running = try ExternalCommand(command, values, logPath: place + "/log.txt")
     log.info("fine-tuning with `\(RedactedCommand(command))`; logging to \(running.logPath)")
-    let status = try await Executors.running(running.wait) { await tellProgress(of: running) }
+    let status = try await ComdExecutors.running(running.wait) { await tellProgress(of: running) }
     try Task.checkCancellation()
     if status != 0 { throw running.ending(status) }
     try complete(out, from: student)
@@ -104,7 +104,8 @@ struct ExternalTrainer: Sendable {
   private func check(_ out: String, against student: String) throws {
     let store = try TensorStore(folder: out)
     for name in store.names { try store.checkNumbers(name, shape: try store.shape(of: name)) }
-    let (before, now) = (vocabularySize(student), vocabularySize(out))
+    let before = vocabularySize(student)
+    let now = vocabularySize(out)
     if let before, let now, before != now {
       throw ExternalCommand.Failure(
         description: "the fine-tuned model has \(now) tokens, but the original has \(before); "
@@ -145,7 +146,7 @@ struct SampleLine: Encodable {
   ///     model is trained on the answers.
   ///   - image: the path of an image's file.
   init(_ conversation: [SamplePart], image: (Digest) -> String) {
-    for (message, trained) in Domain.Message.list(from: conversation) {
+    for (message, trained) in ComdDomain.Message.list(from: conversation) {
       let content = message.parts.map { part in
         switch part {
         case .text(let text): Message.Part(type: "text", text: text)

@@ -1,10 +1,10 @@
-import BlobStore
-import Domain
-package import Formats
+import ComdBlobStore
+import ComdDomain
+package import ComdFormats
 import Foundation
-package import Kernels
-import Locks
-import Transformer
+package import ComdKernels
+import ComdLocks
+import ComdTransformer
 
 /// A disk cache for the outputs of frozen vision towers. It outlasts a restart, and several
 /// processes may share it.
@@ -18,7 +18,8 @@ package final class FeatureFiles: TowerCache {
   private let bytesMax: Int64
   /// Nothing is added while the disk has less free space.
   private let freeBytesMin: Int64
-  /// Of the files that were here at the start, and of those that this process has added.
+  /// The total size of the files that were here at the start, and of those that this process has
+  /// added.
   private let bytes: Mutex<Int64>
 
   /// - Parameter bytesMax: if nil, a quarter of the free disk space, as long as half of it stays
@@ -28,7 +29,9 @@ package final class FeatureFiles: TowerCache {
     let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
     let here = names.reduce(0) { $0 + (fileSize(folder + "/" + $1) ?? 0) }
     let free = freeBytes(at: folder) + here
-    (self.folder, self.kernelSet, self.bytesMax) = (folder, kernelSet, bytesMax ?? free / 4)
+    self.folder = folder
+    self.kernelSet = kernelSet
+    self.bytesMax = bytesMax ?? free / 4
     freeBytesMin = bytesMax == nil ? free / 2 : 0
     bytes = Mutex(here)
   }

@@ -1,7 +1,7 @@
-import Domain
-import Kernels
-import WireFormat
-import Transport
+import ComdDomain
+import ComdKernels
+import ComdWireFormat
+import ComdTransport
 
 // Summing and sending values in the training run's gradient format.
 
@@ -29,7 +29,7 @@ extension FloatFormat {
       var left = first.values[part]
       for (place, other) in others.enumerated() {
         let target = place == others.count - 1 ? sum[part] : partial[0..<part.count]
-        Kernels.add(left, other.values[part], into: target, on: compute)
+        ComdKernels.add(left, other.values[part], into: target, on: compute)
         round(target, on: compute)
         left = target
       }
@@ -41,7 +41,7 @@ extension FloatFormat {
   /// Adds `other` to `half` and rounds as for sending, so that the sum is bit-identical on
   /// whichever member computes it.
   func add(into half: FloatBuffer, _ other: FloatBuffer, on compute: Compute) {
-    Kernels.add(into: half, other, on: compute)
+    ComdKernels.add(into: half, other, on: compute)
     round(half, on: compute)
   }
 

@@ -1,10 +1,10 @@
-package import Domain
-package import ExchangePlan
-package import Kernels
+package import ComdDomain
+package import ComdExchangePlan
+package import ComdKernels
 package import Logging
-import WireFormat
-package import Transport
-import WorkerCore
+import ComdWireFormat
+package import ComdTransport
+import ComdWorkerCore
 
 /// Exchanges gradients, weights and moments with the other members of a training run. It runs on
 /// the mesh's thread, which adds received values in place while another thread computes.
@@ -96,7 +96,8 @@ package actor GradientExchange {
     let compute = compute
     self.training = training
     self.weights = weights
-    (replicas, snapshot) = ([:], nil)
+    replicas = [:]
+    snapshot = nil
     mesh.dropUnsent()
     let grid = VectorGrid(
       count: weights.count, shards: shardCount(of: weights.count), cellMax: Self.cellMax)
@@ -113,7 +114,8 @@ package actor GradientExchange {
     training = nil
     member = nil
     weights = FloatBuffer(zeros: 0)
-    (replicas, snapshot) = ([:], nil)
+    replicas = [:]
+    snapshot = nil
     early = []
     lastProgress = nil
     mesh.dropUnsent()
@@ -322,7 +324,7 @@ package actor GradientExchange {
       state(.state(part), cell, member).copy(from: chunk.values)
     case .add(let cell, let chunk):
       preserve([member.grid.shardOfCell[cell]])
-      Kernels.add(into: weights[member.grid.cells[cell]], chunk.values, on: compute)
+      ComdKernels.add(into: weights[member.grid.cells[cell]], chunk.values, on: compute)
     case .forget(let shard):
       preserve([shard])
       replicas[shard] = nil
@@ -354,7 +356,8 @@ package actor GradientExchange {
 
   /// A cell's moments and master weights, which are allocated for the whole shard on first use.
   private func kept(_ cell: Int, _ member: ExchangeStateMachine<Chunk>) -> ReplicaState {
-    let (grid, shard) = (member.grid, member.grid.shardOfCell[cell])
+    let grid = member.grid
+    let shard = member.grid.shardOfCell[cell]
     let range = grid.range(ofShard: shard)
     let all = replicas[shard] ?? ReplicaState(zeros: range.count, member.gradientFormat)
     replicas[shard] = all

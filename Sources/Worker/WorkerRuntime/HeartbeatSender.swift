@@ -1,9 +1,9 @@
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 import Foundation
-import WireFormat
-import Locks
-import Transport
+import ComdWireFormat
+import ComdLocks
+import ComdTransport
 
 /// What a worker is doing, for its heartbeats, which read it while the worker computes.
 final class Activity: Sendable {
@@ -57,7 +57,10 @@ final class HeartbeatSender: Sendable {
 
   /// Sets the jobs and the credit that the next heartbeats report.
   func hold(_ jobs: [JobID], credit: Int) {
-    state.withLock { ($0.holding, $0.credit) = (jobs, credit) }
+    state.withLock {
+      $0.holding = jobs
+      $0.credit = credit
+    }
   }
 
   func worked(_ duration: Duration) { state.withLock { $0.busy += duration } }
@@ -82,7 +85,8 @@ final class HeartbeatSender: Sendable {
 
   /// Errors are ignored: if a heartbeat cannot be sent, there is no connection to keep alive.
   private func beat() {
-    let (training, text) = (activity.training, activity.text)
+    let training = activity.training
+    let text = activity.text
     let heartbeat = state.withLock { state in
       state.sequence += 1
       return Heartbeat(

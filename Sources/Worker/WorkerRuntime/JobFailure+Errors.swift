@@ -1,8 +1,8 @@
-import Domain
-import Formats
-import BlobStore
-import PromptEncoding
-import Transformer
+import ComdDomain
+import ComdFormats
+import ComdBlobStore
+import ComdPromptEncoding
+import ComdTransformer
 
 extension JobFailure: Error {
   /// Classifies the error of a job or training run for the coordinator, mainly by whether other

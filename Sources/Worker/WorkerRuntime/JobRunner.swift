@@ -1,14 +1,14 @@
-import Domain
-import Endpoints
-import Executors
-import Formats
+import ComdDomain
+import ComdEndpoints
+import ComdExecutors
+import ComdFormats
 import Foundation
-import Inference
-import Kernels
+import ComdInference
+import ComdKernels
 import Logging
-import Settings
-import Transformer
-import WireFormat
+import ComdSettings
+import ComdTransformer
+import ComdWireFormat
 
 /// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the built-in
 /// engine, or the server that `engine.serve` starts. Fine-tuning jobs go to `engine.train`.
@@ -50,8 +50,11 @@ actor JobRunner {
     memoryBytes: Int? = nil, commands: EngineSettings? = nil, folder: String, activity: Activity,
     log: Logger
   ) throws {
-    (self.library, self.compute) = (library, compute)
-    (self.memoryBytes, serveCommand, self.log) = (memoryBytes, commands?.serve, log)
+    self.library = library
+    self.compute = compute
+    self.memoryBytes = memoryBytes
+    serveCommand = commands?.serve
+    self.log = log
     runningMax = commands?.serve == nil ? GenerationLimits().batchMax : .max
     // The commands run in other folders.
     let folder = URL(filePath: folder).standardizedFileURL.path
@@ -178,7 +181,8 @@ actor JobRunner {
     // The command may take a few seconds to exit.
     await fineTuning?.value
     watch?.cancel()
-    (fineTuning, watch) = (nil, nil)
+    fineTuning = nil
+    watch = nil
     if case .server(let server, _) = state { await server.stop() }
     state = .idle
   }

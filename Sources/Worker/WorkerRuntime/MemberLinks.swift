@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Logging
-import WireFormat
-import Transport
+import ComdWireFormat
+import ComdTransport
 
 /// What workers need to fetch blobs from each other.
 struct BlobPeering: Sendable {

@@ -1,10 +1,10 @@
-import Domain
-import Executors
-import Formats
+import ComdDomain
+import ComdExecutors
+import ComdFormats
 import Foundation
-import BlobStore
-import Kernels
-import Transformer
+import ComdBlobStore
+import ComdKernels
+import ComdTransformer
 
 /// The models of a worker: downloaded, laid out as folders, loaded when first used.
 ///

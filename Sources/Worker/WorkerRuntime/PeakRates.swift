@@ -1,5 +1,5 @@
-import Domain
-import Kernels
+import ComdDomain
+import ComdKernels
 
 extension WorkCost {
   /// Peak operations per second of one thread, measured on first use.

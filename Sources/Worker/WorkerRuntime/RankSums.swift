@@ -1,7 +1,7 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 import Foundation
-import Kernels
+import ComdKernels
 
 /// The gradient sums that this member computes in one step, and the vectors that hold them.
 struct RankSums {
@@ -87,14 +87,18 @@ struct RankSums {
   mutating func add(on compute: Compute) {
     let right = stack.removeLast()
     let left = stack.removeLast()
-    let (target, other): (FloatBuffer, FloatBuffer)
+    let target: FloatBuffer
+    let other: FloatBuffer
     if !isKnown(left.values) {
-      (target, other) = (left.values, right.values)
+      target = left.values
+      other = right.values
       if !isKnown(right.values) { free.append(right.values) }
     } else if !isKnown(right.values) {
-      (target, other) = (right.values, left.values)
+      target = right.values
+      other = left.values
     } else {
-      (target, other) = (borrow(), right.values)
+      target = borrow()
+      other = right.values
       target.copy(from: left.values)
     }
     gradientFormat.add(into: target, other, on: compute)
@@ -132,14 +136,16 @@ struct RankSums {
   /// Discards all unfinished sums.
   mutating func abandon() {
     free += (stack + begun.values).map(\.values).filter { !isKnown($0) }
-    (stack, begun) = ([], [:])
+    stack = []
+    begun = [:]
   }
 
   /// The step is over: frees its vectors for reuse.
   mutating func recycle() {
     abandon()
     free += known.values.map(\.values)
-    (known, checks) = ([:], [:])
+    known = [:]
+    checks = [:]
   }
 
   private func isKnown(_ values: FloatBuffer) -> Bool {
@@ -164,12 +170,16 @@ struct GradientSum {
   var ranksBefore: [RankStatistics] = []
 
   init(gradient: FloatBuffer, _ gradientFormat: FloatFormat) {
-    (self.gradient, begun, result) = (gradient, gradient, gradient)
+    self.gradient = gradient
+    begun = gradient
+    result = gradient
     self.gradientFormat = gradientFormat
   }
 
   init(into begun: FloatBuffer, ranksBefore: [RankStatistics], _ gradientFormat: FloatFormat) {
-    (gradient, self.begun, result) = (nil, begun, begun)
+    gradient = nil
+    self.begun = begun
+    result = begun
     self.ranksBefore = ranksBefore
     self.gradientFormat = gradientFormat
   }

@@ -1,5 +1,5 @@
-import Domain
-import Transformer
+import ComdDomain
+import ComdTransformer
 
 /// Estimates how long a member's ranks take in total, even if some were computed in an earlier
 /// attempt at the step.

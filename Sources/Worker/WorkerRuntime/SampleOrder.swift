@@ -1,4 +1,4 @@
-package import Domain
+package import ComdDomain
 
 /// Which samples each virtual rank computes in each step: a pure function of the plan.
 ///
@@ -7,7 +7,8 @@ package import Domain
 package struct SampleOrder {
   let samples: Int
   let arguments: TrainingArguments
-  private var epoch = -1
+  /// The epoch for which `order` has been shuffled, or nil before the first batch.
+  private var epoch: Int?
   private var order: [Int] = []
 
   package init(samples: Int, arguments: TrainingArguments) {

@@ -1,9 +1,9 @@
-public import Domain
-import ExchangePlan
-import BlobStore
-import Kernels
-import WireFormat
-public import Transformer
+public import ComdDomain
+import ComdExchangePlan
+import ComdBlobStore
+import ComdKernels
+import ComdWireFormat
+public import ComdTransformer
 
 /// The training state as the coordinator stores it.
 struct SavedState: Sendable {

@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 
 /// Why the spool could not store a result. A worker that cannot spool must stop.
 struct SpoolError: Error, CustomStringConvertible {
@@ -46,7 +46,7 @@ struct Spool {
       file = try FileHandle(forUpdating: URL(filePath: path))
       let bytes = [UInt8](try file.readToEnd() ?? Data())
       // This is the first record's length field; a user's text file would have a letter here.
-      guard bytes.first ?? 0 < 0x20 else { throw BlobError.taken(path: path) }
+      if let first = bytes.first, first >= 0x20 { throw BlobError.taken(path: path) }
       fileBytes = replay(bytes)
       try file.truncate(atOffset: UInt64(fileBytes))
       try file.seekToEnd()
@@ -133,7 +133,8 @@ struct Spool {
 
   /// Applies the whole records at the front of `bytes`; returns how many bytes they take.
   private mutating func replay(_ bytes: [UInt8]) -> Int {
-    var (file, offset) = (ByteReader(bytes), 0)
+    var file = ByteReader(bytes)
+    var offset = 0
     while let length = try? Int(file.bigEndian(4)), let sum = try? file.bigEndian(4),
       let body = try? file.raw(length), Self.checksum(body) == sum
     {
@@ -149,7 +150,8 @@ struct Spool {
   }
 
   private static func record(_ kind: Kind, _ attempt: JobAttempt, _ payload: [UInt8]) -> [UInt8] {
-    var (head, body) = (ByteWriter(), ByteWriter())
+    var head = ByteWriter()
+    var body = ByteWriter()
     body.byte(kind.rawValue)
     body.job(attempt.job)
     body.count(attempt.attempt)

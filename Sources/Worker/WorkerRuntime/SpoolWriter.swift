@@ -1,5 +1,5 @@
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 
 /// Writes the spool on its own thread, so that neither computing nor messages wait for the disk.
 actor SpoolWriter {

@@ -1,5 +1,5 @@
-import Domain
-import Kernels
+import ComdDomain
+import ComdKernels
 
 /// A copy of a shard's state for a checkpoint: f32, little-endian.
 struct ShardCopy: Sendable {

@@ -1,11 +1,11 @@
-import Domain
-import ExchangePlan
-import Formats
-import BlobStore
-import Kernels
-import PromptEncoding
-import WireFormat
-import Transformer
+import ComdDomain
+import ComdExchangePlan
+import ComdFormats
+import ComdBlobStore
+import ComdKernels
+import ComdPromptEncoding
+import ComdWireFormat
+import ComdTransformer
 
 /// Fetches everything that a training run needs: the student, the samples, their images and the
 /// latest checkpoint.
@@ -23,23 +23,7 @@ struct TrainingLoader: Sendable {
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = blobs.cache.pin(shown)
     let state: TrainingState
-    if let digest = plan.arguments.encoderTeacher {
-      // W8A8 halves the time for the targets, and changes them far less than the final error.
-      let precision: Precision = plan.arguments.precision == .bf16 ? .w8a8 : .f32
-      let teacher = try await library.model(digest, for: .generation(precision, on: compute))
-      var original = teacher.singleTileProcessor
-      original?.pads = student.imageProcessor?.pads == true
-      original?.trims = student.imageProcessor?.trims == true
-      original?.pixelMapping = student.imageProcessor?.pixelMapping ?? .standard
-      let images = try samples.map { sample in
-        guard let image = sample.images.first else { throw InputError.empty }
-        return EncoderDistiller.Sample(
-          student: modelImage(image, student.singleTileProcessor, pin),
-          teacher: modelImage(image, original, pin))
-      }
-      state = try TrainingState(
-        plan: plan, model: student, teacher: teacher, images: images, compute: compute)
-    } else if student.config.classifier != nil {
+    if student.config.classifier != nil {
       let augmentation = plan.arguments.augmentation
       let inputs = try samples.map { sample -> TrainingState.ClassifierSample in
         guard let image = sample.images.first else { throw InputError.empty }
@@ -57,10 +41,10 @@ struct TrainingLoader: Sendable {
       let model = student.endingGeneration(asIn: samples)
       let encoder = try PromptEncoder(model)
       let inputs = try samples.map { sample in
-        let (prefix, branches, images) = try encoder.read(sample)
+        let encoded = try encoder.read(sample)
         return TrainingInput(
-          images: images.map { modelImage($0, model.imageProcessor, pin) }, prefix: prefix,
-          branches: branches)
+          images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
+          prefix: encoded.prefix, branches: encoded.branches)
       }
       let training = zip(samples, inputs).filter { !$0.0.isValidation }
       let validation = zip(samples, inputs).filter(\.0.isValidation)

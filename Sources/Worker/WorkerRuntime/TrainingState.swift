@@ -1,17 +1,16 @@
-import BlobStore
-package import Domain
-import Formats
+import ComdBlobStore
+package import ComdDomain
+import ComdFormats
 import Foundation
-import Inference
-import Kernels
-package import Transformer
+import ComdInference
+import ComdKernels
+package import ComdTransformer
 
 /// What a worker needs to compute training steps: model, samples and arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
   private enum Objective {
     case nextToken(Trainer, [TrainingInput], validation: [TrainingInput])
-    case imageTokens(EncoderDistiller, [EncoderDistiller.Sample])
     case classes(ClassifierTrainer, [ClassifierSample])
   }
 
@@ -43,16 +42,6 @@ struct TrainingState {
     self.init(plan, model, .nextToken(trainer, inputs, validation: validation))
   }
 
-  /// For encoder distillation.
-  init(
-    plan: TrainingPlan, model: Model, teacher: Model, images: [EncoderDistiller.Sample],
-    compute: Compute
-  ) throws(EncoderMismatch) {
-    let model = model.with(matmul: plan.arguments.matmulFormat)
-    let distiller = try EncoderDistiller(student: model, teacher: teacher, compute: compute)
-    self.init(plan, model, .imageTokens(distiller, images))
-  }
-
   /// For a classifier.
   init(plan: TrainingPlan, model: Model, samples: [ClassifierSample], compute: Compute) throws {
     let model = model.with(matmul: plan.arguments.matmulFormat)
@@ -64,7 +53,9 @@ struct TrainingState {
 
   private init(_ plan: TrainingPlan, _ model: Model, _ objective: Objective) {
     let arguments = plan.arguments
-    (self.plan, self.model, self.objective) = (plan, model, objective)
+    self.plan = plan
+    self.model = model
+    self.objective = objective
     switch objective {
     case .nextToken(let trainer, let inputs, _):
       weights = model.parameters[trainer.trainedRange]
@@ -77,10 +68,6 @@ struct TrainingState {
         ParameterGroup(projector..<weights.count),
       ]
       order = SampleOrder(samples: inputs.count, arguments: arguments)
-    case .imageTokens(let distiller, let images):
-      weights = model.parameters[distiller.trainedRange]
-      groups = distiller.parameterGroups
-      order = SampleOrder(samples: images.count, arguments: arguments)
     case .classes(_, let samples):
       weights = model.parameters
       groups = [ParameterGroup(0..<weights.count)]
@@ -133,8 +120,6 @@ struct TrainingState {
     return switch objective {
     case .nextToken(let trainer, let inputs, _):
       try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
-    case .imageTokens(let distiller, let images):
-      try distiller.gradient(of: chosen.map { images[$0] }, into: gradient, finished: finished)
     case .classes(let trainer, let samples):
       try trainer.gradient(
         of: chosen.map { index in
@@ -149,7 +134,6 @@ struct TrainingState {
     var cost = WorkCost()
     switch objective {
     case .nextToken(let trainer, _, _): swap(&cost, &trainer.cost)
-    case .imageTokens(let distiller, _): swap(&cost, &distiller.cost)
     case .classes(let trainer, _): swap(&cost, &trainer.cost)
     }
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0

@@ -1,14 +1,14 @@
-import Domain
-import ExchangePlan
-import Executors
-import Formats
+import ComdDomain
+import ComdExchangePlan
+import ComdExecutors
+import ComdFormats
 import Foundation
-import BlobStore
-import Kernels
+import ComdBlobStore
+import ComdKernels
 import Logging
-import WireFormat
-import Transformer
-import Transport
+import ComdWireFormat
+import ComdTransformer
+import ComdTransport
 
 /// This worker's part in data-parallel training: computes its virtual ranks, passes their sums to
 /// the exchange, and applies a step once the coordinator has made it durable.
@@ -57,10 +57,12 @@ actor TrainingWorker {
     me: WorkerID, loader: TrainingLoader, mesh: Mesh, members: AllowList,
     activity: Activity, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
   ) throws {
-    (self.me, self.loader) = (me, loader)
+    self.me = me
+    self.loader = loader
     self.members = members
     let (items, inbox) = AsyncStream<Item>.makeStream()
-    (self.items, self.inbox) = (items, inbox)
+    self.items = items
+    self.inbox = inbox
     exchange = try GradientExchange(
       me: me, mesh: mesh, coordinator: { control.endpoint }, fence: latestAttempt, log: log
     ) {
@@ -153,7 +155,8 @@ actor TrainingWorker {
     case .load(let shard, let plan): await load(shard, plan)
     case .vote(var vote):
       guard vote.attempt == attempt, vote.training == state?.plan.training else { return }
-      (vote.computing, vote.cost) = (times.ofAll, state?.takeCost(threads: compute.threads))
+      vote.computing = times.ofAll
+      vote.cost = state?.takeCost(threads: compute.threads)
       vote.ranks = sums.checks.sorted { $0.key < $1.key }
         .map { RankCheck(rank: $0.key, check: $0.value) }
       if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }
@@ -272,7 +275,8 @@ actor TrainingWorker {
   ) throws {
     let sum = sums.begin(additions: additions)
     var cells = FinishedCells(grid)
-    let (exchange, compute) = (exchange, compute)
+    let exchange = exchange
+    let compute = compute
     var check: UInt64 = 0
     let begun = ContinuousClock.now
     let loss = try state?.gradient(step: plan.step, rank: rank, into: sum.gradient) {

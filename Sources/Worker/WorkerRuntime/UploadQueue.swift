@@ -1,13 +1,13 @@
-import Domain
-import Executors
-import Formats
+import ComdDomain
+import ComdExecutors
+import ComdFormats
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import WireFormat
-import Locks
-import Transformer
-import Transport
+import ComdWireFormat
+import ComdLocks
+import ComdTransformer
+import ComdTransport
 
 /// The pending uploads. For each training run it keeps only the shards of the newest checkpoint: if
 /// the disk or the connection is too slow, older checkpoints are skipped instead of filling up

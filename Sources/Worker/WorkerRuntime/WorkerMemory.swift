@@ -1,10 +1,10 @@
-import Distillation
-public import Domain
-import ExchangePlan
-import Formats
-import Kernels
-public import Settings
-public import Transformer
+import ComdDistillation
+public import ComdDomain
+import ComdExchangePlan
+import ComdFormats
+import ComdKernels
+public import ComdSettings
+public import ComdTransformer
 
 /// The memory that a run needs on each worker, in bytes, computed from the models' configs.
 public struct WorkerMemory: Encodable, Hashable, Sendable {
@@ -22,7 +22,7 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
 
   /// - Parameter rows: the length of the longest sample, in tokens.
   /// - Throws: `FormatError` for a config that cannot be read.
-  public init(_ settings: ClusterSettings, rows: Int, workers: [Int]) throws {
+  public init(_ settings: RunSettings, rows: Int, workers: [Int]) throws {
     let compute = try Compute()
     func generation(_ model: ModelSettings) throws -> Generation {
       let outline = try ModelOutline(model.path, model.precision)

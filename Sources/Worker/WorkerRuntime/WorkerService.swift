@@ -1,11 +1,11 @@
-public import Domain
-public import Executors
+public import ComdDomain
+public import ComdExecutors
 import Foundation
-public import BlobStore
-import Kernels
+public import ComdBlobStore
+import ComdKernels
 public import Logging
-public import Settings
-public import Transport
+public import ComdSettings
+public import ComdTransport
 
 /// What a worker needs to start.
 public struct WorkerOptions: Sendable {
@@ -16,7 +16,7 @@ public struct WorkerOptions: Sendable {
   public var threads: Int
   /// Whether each thread is pinned to a core of its own; see `Compute`.
   public var pinsThreads: Bool
-  /// Nil: all of the machine's memory.
+  /// The memory that the worker may use. If it is nil, that is all of the machine's memory.
   public var memoryBytes: Int64?
   /// Limit of the disk cache. Nil: most of the free disk space.
   public var cacheBytes: Int64?

@@ -1,10 +1,10 @@
-import Domain
-import Executors
+import ComdDomain
+import ComdExecutors
 import Foundation
 import Logging
-import WireFormat
-import Transport
-import WorkerCore
+import ComdWireFormat
+import ComdTransport
+import ComdWorkerCore
 
 /// The worker's side of the control socket: reports the worker's identity, its jobs and their
 /// results.
@@ -17,7 +17,7 @@ actor WorkerSession {
   /// Unacknowledged results are resent after this many heartbeats.
   static let beatsBetweenOffers = 8
 
-  /// Without the cached models, which change.
+  /// The worker's greeting, without the cached models, which change.
   private let identity: WorkerHello
   private let control: MessageClient
   private var queue: WorkerJobQueue { didSet { updateHeartbeat() } }
@@ -120,7 +120,8 @@ actor WorkerSession {
       }
       if draining, queue.isClear {
         send(.goodbye)
-        return isLeaving ? .stopped : isRunOver ? .runOver : .drained
+        if isLeaving { return .stopped }
+        return isRunOver ? .runOver : .drained
       }
     }
     return .stopped

@@ -1,6 +1,6 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import TestSupport
 import Testing
 

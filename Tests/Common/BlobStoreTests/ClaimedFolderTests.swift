@@ -1,5 +1,5 @@
 import Foundation
-import BlobStore
+import ComdBlobStore
 import TestSupport
 import Testing
 
@@ -18,9 +18,11 @@ struct ClaimedFolderTests {
     place = folder.path("data")
   }
 
-  private func claim() throws { try BlobStore.claim(place, marker: "first", names: ["a", "b"]) }
+  private func claim() throws {
+    try ComdBlobStore.claim(place, marker: "first", names: ["a", "b"])
+  }
 
-  @Test("is private to its owner, with all new files, even if `mkdir` created it")
+  @Test("is private to its owner, even if `mkdir` created it")
   func mode() throws {
     try claim()
     #expect(try permissions(place) == 0o700)
@@ -29,8 +31,23 @@ struct ClaimedFolderTests {
       atPath: place, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
     try claim()
     #expect(try permissions(place) == 0o700)
-    try Data().write(to: URL(filePath: place + "/a"), options: .atomic)
-    #expect(try permissions(place + "/a") == 0o600)
+  }
+
+  @Test("makes all new files private only in a program that has asked for it")
+  func newFiles() async {
+    // The umask belongs to the process, which other tests share.
+    await #expect(processExitsWith: .success) {
+      let folder = try TemporaryFolder()
+      func modeOfNewFile(_ name: String) throws -> Int {
+        try ComdBlobStore.claim(folder.path, marker: "first", names: [])
+        try Data().write(to: URL(filePath: folder.path(name)), options: .atomic)
+        return try permissions(folder.path(name))
+      }
+      umask(0o022)
+      #expect(try modeOfNewFile("a") == 0o644)
+      restrictUmaskOnClaim()
+      #expect(try modeOfNewFile("b") == 0o600)
+    }
   }
 
   @Test("keeps the user's existing files and its mode")

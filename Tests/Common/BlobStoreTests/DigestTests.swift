@@ -1,5 +1,5 @@
-import Domain
-import BlobStore
+import ComdDomain
+import ComdBlobStore
 import Testing
 
 @Suite("SHA-256")

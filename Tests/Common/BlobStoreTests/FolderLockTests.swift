@@ -1,5 +1,5 @@
 import Foundation
-import BlobStore
+import ComdBlobStore
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 

@@ -1,5 +1,5 @@
 import Foundation
-import Locations
+import ComdLocations
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import Locations
+import ComdLocations
 import Testing
 
 @Suite("Redaction")

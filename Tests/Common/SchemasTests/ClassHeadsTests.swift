@@ -1,4 +1,4 @@
-import Schemas
+import ComdSchemas
 import Testing
 
 @Suite("The heads of a classifier")

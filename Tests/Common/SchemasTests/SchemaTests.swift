@@ -1,6 +1,6 @@
-import JSON
-import ModelTypes
-import Schemas
+import ComdJSON
+import ComdModelTypes
+import ComdSchemas
 import Testing
 
 @Suite("A JSON schema")

@@ -1,5 +1,5 @@
-import JSON
-import Schemas
+import ComdJSON
+import ComdSchemas
 import Testing
 
 @Suite("A document that constrained decoding did not write")

@@ -1,5 +1,5 @@
-import CoordinatorCore
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 import Testing
 
 @Suite("Choosing the sources of a blob")

@@ -1,5 +1,5 @@
-@testable import CoordinatorCore
-import Domain
+@testable import ComdCoordinatorCore
+import ComdDomain
 import TestSupport
 import Testing
 
@@ -9,9 +9,12 @@ struct ConfirmationTests {
 
   /// One instruction for the teacher, and workers that take one job each.
   private func driver(
-    _ workers: [WorkerID], restored: RestoredRun = RestoredRun()
+    _ workers: [WorkerID], restored: RestoredRun? = nil
   ) -> (Driver, [Effect]) {
-    var driver = Driver(instructions: 1, restored: restored) { $0.verification = all }
+    let verifying: (inout MachineSettings) -> Void = { $0.verification = all }
+    var driver =
+      restored.map { Driver(resuming: $0, change: verifying) }
+      ?? Driver(instructions: 1, change: verifying)
     var effects: [Effect] = []
     for worker in workers {
       _ = driver.join(worker)
@@ -27,7 +30,7 @@ struct ConfirmationTests {
     effects = driver.report(first, "yes", from: alice)
     #expect(effects.persisted.contains(.unconfirmed(success(first, "yes"), from: alice)))
     #expect(effects.messages(to: alice).contains(.acknowledge([JobAttempt(first.job, attempt: 1)])))
-    #expect(driver.machine.acceptedResults == 0)
+    #expect(driver.machine.acceptedResults == 0 && effects.delivered.isEmpty)
     #expect(
       "\(driver.machine.explain(.job(first.job)))".contains("result from alice"))
 
@@ -37,6 +40,7 @@ struct ConfirmationTests {
     #expect((second.job, second.attempt, second.request) == (first.job, 2, first.request))
     effects = driver.report(second, "yes", from: bob)
     #expect(effects.persisted.contains(.accepted(success(second, "yes"), from: bob)))
+    #expect(effects.delivered.map(\.id) == [first.job])
     let jobs = driver.machine.scheduler.board.counts
     #expect((jobs.duplicatesCompared, jobs.duplicatesDiffering) == (1, 0))
   }
@@ -86,8 +90,8 @@ struct ConfirmationTests {
     let words = effects.notes.map(\.description).first { $0.contains("is faulty") }
     #expect(words?.hasPrefix("alice is faulty: its result of job 1 ") == true)
     #expect(words?.contains("bob and carol") == true)
-    // The store was rolled back, so this state machine makes no more decisions.
-    #expect(effects.requests.last == .startAgain)
+    // The store may retract results, so this state machine delivers and decides nothing more.
+    #expect(effects.requests == [.startAgain])
     #expect(driver.beat(bob, credit: 1).isEmpty)
   }
 
@@ -188,19 +192,16 @@ struct ConfirmationTests {
       effects = next + driver.pass(.seconds(1), holding: [alice: [], bob: []])
       notes += effects.notes
     }
-    let question = JobKind.teacherAnswer(InstructionID(1))
-    #expect(notes.contains(.quarantined(JobID(1), question, .disputed(["alice", "bob"]))))
+    let reason = QuarantineReason.disputed(["alice", "bob"])
+    #expect(notes.contains(.quarantined(JobID(1), subject: "answers: instruction 1", reason)))
     #expect(!notes.contains { if case .corruptsResults = $0 { true } else { false } })
   }
 
   @Test("still needs confirmation after a restart")
   func restart() throws {
-    let first = try #require(driver([alice]).1.assignments(to: alice).first)
-    let job = Job(
-      id: first.job, purpose: .teacherAnswer(InstructionID(1)), address: first.address,
-      request: first.request)
+    let job = testJob(1)
     let restored = RestoredRun(
-      phase: .answering(iteration: 1), instructions: testPool(1, 2), tuningIteration: [1],
+      phase: .answering,
       jobs: [
         RestoredJob(
           job: job, givenTo: ["alice"], failedOn: [], state: .open,
@@ -209,7 +210,7 @@ struct ConfirmationTests {
     let effects = driver([alice, bob], restored: restored).1
     #expect(effects.assignments(to: alice).isEmpty)
     let second = try #require(effects.assignments(to: bob).first)
-    #expect((second.job, second.attempt) == (first.job, 2))
+    #expect((second.job, second.attempt) == (job.id, 2))
   }
 
   @Test("is selected deterministically by its request, at about the configured rate")

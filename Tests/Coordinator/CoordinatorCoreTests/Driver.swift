@@ -1,7 +1,5 @@
-import ChatTemplates
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 import TestSupport
 
 /// A state machine with a simulated clock, and helpers that send it events.
@@ -11,17 +9,28 @@ struct Driver {
   private var sequences: [WorkerID: UInt64] = [:]
   private var stored = StoredResults()
 
-  init(
-    instructions: Int = 3, images: Int = 2, restored: RestoredRun = RestoredRun(),
-    input: RunInput = testInput(), reuse: Bool = false,
-    change: (inout RunSettings) -> Void = { _ in }
-  ) {
-    var settings = testSettings()
-    settings.reuse = reuse
+  /// A coordinator that has just started, before its recipe has entered a phase.
+  init(restored: RestoredRun, change: (inout MachineSettings) -> Void = { _ in }) {
+    var settings = MachineSettings(run: "test")
+    settings.reuse = false
     change(&settings)
-    machine = RunMachine(
-      settings: settings, restored: restored, address: testAddress, at: .zero)
-    _ = machine.handle(.prepared(input, pool: testPool(instructions, images)), at: .zero)
+    machine = RunMachine(settings: settings, restored: restored, address: testAddress, at: .zero)
+  }
+
+  /// A new run whose recipe has asked the teacher to answer these many instructions.
+  init(
+    instructions: Int = 3, images: Int = 2, change: (inout MachineSettings) -> Void = { _ in }
+  ) {
+    self.init(restored: RestoredRun(), change: change)
+    _ = handle(.phaseBegan(.answering))
+    _ = submit((0..<instructions).map { testRequest($0 + 1, image: $0 % images) })
+  }
+
+  /// A restarted coordinator whose recipe has returned to the stored phase and its training run.
+  init(resuming restored: RestoredRun, change: (inout MachineSettings) -> Void = { _ in }) {
+    self.init(restored: restored, change: change)
+    _ = handle(.phaseBegan(restored.phase))
+    if let training = restored.trainings.last { _ = handle(.trainingRequested(training.plan)) }
   }
 
   /// Returns an event's effects. Requests for stored results are answered immediately.
@@ -33,6 +42,12 @@ struct Driver {
       effects += handle(.recalled(report, from: worker, accepted))
     }
     return effects
+  }
+
+  mutating func submit(_ requests: [LabeledRequest], _ outlook: JobOutlook = JobOutlook())
+    -> [Effect]
+  {
+    handle(.submitted(requests, outlook))
   }
 
   mutating func say(_ message: WorkerMessage, _ worker: WorkerID) -> [Effect] {
@@ -127,41 +142,53 @@ func testHello(_ worker: WorkerID, kernelSet: String = "k", version: Int = proto
     peerEndpoint: "tcp://\(worker.name)", peerPublicKey: "k", models: [])
 }
 
-func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
-  RunInput(
-    recipe: CompetitiveRecipe(), teacher: digest(100), student: digest(200),
-    hasPretraining: captions,
-    evaluationSets: items == 0
-      ? []
-      : [
-        EvaluationQuestions(
-          name: "set",
-          items: (0..<items).map { EvaluationQuestion(images: [], text: "item \($0)") },
-          sampling: RoleSampling(temperature: 0, maxTokens: 8))
-      ])
+let teacher = digest(100)
+let baseStudent = digest(200)
+
+extension RunPhase {
+  static let answering = RunPhase("answering", iteration: 1)
+  static let pretraining = RunPhase("pretraining")
+  static let fineTuning = RunPhase("tuning", iteration: 1)
 }
 
-func testPool(_ count: Int, _ images: Int) -> [Instruction] {
-  (0..<count).map { place in
-    Instruction(
-      id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % images))],
-      text: "question \(place)", type: .conversation,
-      lineage: .imported(record: "r", turn: place))
-  }
+extension JobArray {
+  static let answers = JobArray("answers", role: .teacher, unit: .instruction)
 }
 
-func testSettings() -> RunSettings {
-  let role = RoleSampling(temperature: 0.5, maxTokens: 16)
-  let arguments = TrainingArguments(
+/// Asks the teacher to answer the instruction with this number.
+func testRequest(_ number: Int, image: Int = 0) -> LabeledRequest {
+  let request = GenerationRequest(
+    model: teacher, prompt: Prompt([.image(digest(UInt64(image))), .text("question \(number)")]),
+    sampling: Sampling(temperature: 0.5, maxTokens: 16, seed: 1))
+  return LabeledRequest(
+    JobArray.answers[number], request, address: testAddress(.generation(request)))
+}
+
+/// The job that a new run makes of `testRequest(number)`.
+func testJob(_ number: Int) -> Job {
+  let submitted = testRequest(number)
+  return Job(
+    id: JobID(Int64(number)), label: submitted.label, address: submitted.address,
+    request: .generation(submitted.request))
+}
+
+/// One epoch in batches of two, unless `change` says otherwise.
+func testPlan(
+  _ training: TrainingID = .pretraining, samples: Int = 18,
+  change: (inout TrainingArguments) -> Void = { _ in }
+) -> TrainingPlan {
+  var arguments = TrainingArguments(
     batch: 2, learningRate: 1, trained: .all, virtualRanks: 4, seed: 0)
-  do {
-    return RunSettings(
-      run: "test", method: Method(iterations: 1), prompts: try PromptSet(),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: arguments,
-      finetune: arguments
-    )
-  } catch {
-    preconditionFailure("the default prompts are sound: \(error)")
+  change(&arguments)
+  return TrainingPlan(
+    training: training, model: baseStudent, dataset: digest(4), arguments: arguments,
+    stepsTotal: arguments.steps(samples: samples), checkpoint: nil)
+}
+
+extension RestoredTraining {
+  /// A training run that has been planned and has not committed a step.
+  init(planned plan: TrainingPlan) {
+    self.init(plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil)
   }
 }
 
@@ -173,6 +200,19 @@ extension [Effect] {
     compactMap { if case .request(let request) = $0 { request } else { nil } }
   }
   var notes: [Note] { compactMap { if case .note(let note) = $0 { note } else { nil } } }
+
+  /// The jobs that are given to the recipe.
+  var delivered: [EndedJob] {
+    requests.flatMap { request -> [EndedJob] in
+      if case .deliver(let jobs) = request { jobs } else { [] }
+    }
+  }
+
+  var createdJobs: [Job] {
+    persisted.flatMap { change -> [Job] in
+      if case .jobsCreated(let jobs) = change { jobs } else { [] }
+    }
+  }
 
   func messages(to worker: WorkerID) -> [CoordinatorMessage] {
     compactMap { effect in

@@ -1,9 +1,8 @@
-import Distillation
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 private let unreadable = JobFailure.imageUnreadable(digest(7), "it ends too early")
 private let diskFull = JobFailure.machineFault("no space left on the device")
@@ -161,19 +160,10 @@ struct TrainingFailureTests {
     }
     #expect(effects.committed.isEmpty && effects.commits(to: alice).isEmpty)
   }
-
-  @Test("aborts the run if it has no samples")
-  func noSamples() {
-    var driver = Driver(input: testInput(captions: true))
-    let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 0))
-    #expect(effects.failure == .noSamples(.pretraining))
-  }
 }
 
 @Suite("Jobs that fail")
 struct JobFailureTests {
-  private let teacher = testInput().teacher
-
   private func report(
     _ driver: inout Driver, _ assignments: [Assignment], _ failure: JobFailure, _ worker: WorkerID
   ) -> [Effect] {
@@ -199,7 +189,7 @@ struct JobFailureTests {
     #expect(
       effects.failure
         == .model(
-          teacher, .answering(iteration: 1),
+          teacher, .answering,
           [alice, bob].map { WorkerFailure(worker: $0, failure: damaged) }))
     #expect(!effects.persisted.contains { if case .quarantined = $0 { true } else { false } })
   }
@@ -209,9 +199,9 @@ struct JobFailureTests {
     arguments: [false, true])
   func alone(hasEndpoint: Bool) {
     let damaged = JobFailure.modelUnusable(teacher, "a shard is missing")
-    var (input, endpoint) = (testInput(), testHello(bob))
-    (input.served, endpoint.served) = hasEndpoint ? ([digest(9)], [digest(9)]) : ([], [])
-    var driver = Driver(instructions: 100, input: input)
+    var endpoint = testHello(bob)
+    endpoint.served = hasEndpoint ? [digest(9)] : []
+    var driver = Driver(instructions: 100) { $0.servedModels = endpoint.served }
     _ = driver.join(alice)
     let first = driver.beat(alice, credit: 8).assignments(to: alice)
     #expect(report(&driver, first, damaged, alice).failure == nil)
@@ -247,50 +237,83 @@ struct JobFailureTests {
     #expect(failed > 0 && failed < 30)
     #expect(all.failure == nil)
     #expect(!all.persisted.contains { if case .quarantined = $0 { true } else { false } })
-    #expect(driver.machine.phase == .fineTuning(iteration: 1))
+    #expect(all.delivered.count == 40)
+  }
+
+  /// Fails every attempt at the jobs that the driver has, and returns why the run has aborted.
+  private func failAll(_ driver: inout Driver) -> RunFailure? {
+    var queue = (driver.join(alice) + driver.beat(alice, credit: 4)).assignments(to: alice)
+    while !queue.isEmpty {
+      let effects = driver.fail(queue.removeFirst(), on: alice)
+      if let failure = effects.failure { return failure }
+      queue += effects.assignments(to: alice)
+    }
+    return nil
   }
 
   @Test(
     "by their own fault are quarantined up to a limit; beyond it the run aborts and lists them")
-  func badRecords() throws {
-    var driver = Driver(instructions: 400) { $0.badRecordShare = 0.03 }
-    _ = driver.join(alice)
-    var queue = driver.beat(alice, credit: 4).assignments(to: alice)
-    var failure: RunFailure?
-    for _ in 0..<10_000 where failure == nil && !queue.isEmpty {
-      let effects = driver.fail(queue.removeFirst(), on: alice)
-      queue += effects.assignments(to: alice)
-      failure = effects.failure
-    }
-    guard case .badRecords(let phase, let count, let all, let allowed, let first) = failure else {
-      Issue.record("\(String(describing: failure))")
-      return
-    }
-    #expect(phase == .answering(iteration: 1) && (count, all, allowed) == (13, 400, 12))
-    #expect(first.count == 10)
+  func tooMany() throws {
+    var driver = Driver(instructions: 400, images: 1) { $0.toleratedFailureShare = 0.03 }
+    let failure = try #require(failAll(&driver))
+    var summary = driver.machine.summary
+    #expect(failure == .tooManyQuarantined(summary, jobs: 400, allowed: 12))
+    #expect(summary.phase == .answering && summary.quarantined == 13 && summary.ended == 13)
+    #expect(summary.firstQuarantined.map(\.label) == (1...10).map { JobArray.answers[$0] })
+    summary.firstQuarantined[0].record = "r"
     #expect(
-      first[0].description
+      summary.firstQuarantined[0].description
         == "job 1 (record r): it failed 6 times: the prompt has 9 tokens (max 8)")
+    #expect(failure.description.hasSuffix("\n  and 3 more"))
   }
 
-  @Test("or a judge that returns no scores abort the run with a suggested fix", arguments: 0...3)
-  func unjudged(quarantined: Int) {
-    let failure = RunFailure.noUsableResults(
-      .assessing(iteration: 1), jobs: 3, quarantined: quarantined, first: [])
-    #expect(failure.description.contains("`method.scores: agreement`") == (quarantined < 3))
+  @Test(
+    "count against all jobs that the recipe expects, unless it tolerates any number",
+    arguments: [
+      (JobOutlook(), true), (JobOutlook(unsubmitted: 1_979), true),
+      (JobOutlook(unsubmitted: 1_980), false), (JobOutlook(dependent: 1_980), false),
+      (JobOutlook(toleratesFailures: true), false),
+    ])
+  func outlook(outlook: JobOutlook, aborts: Bool) {
+    var driver = Driver(instructions: 20)
+    _ = driver.submit([], outlook)
+    #expect((failAll(&driver) != nil) == aborts)
   }
 
-  @Test("abort the run if no usable result remains, however small the phase")
-  func noUsableResults() {
-    var driver = Driver(instructions: 1)
-    _ = driver.join(alice)
-    var effects = driver.beat(alice, credit: 1)
-    while let next = effects.assignments(to: alice).first { effects = driver.fail(next, on: alice) }
-    guard
-      case .noUsableResults(.answering(iteration: 1), jobs: 1, quarantined: 1, _) = effects.failure
-    else {
-      Issue.record("\(effects)")
-      return
+  @Test("are always tolerated up to ten, and are counted anew in each phase")
+  func few() {
+    var driver = Driver(instructions: 10)
+    #expect(failAll(&driver) == nil && driver.machine.summary.quarantined == 10)
+    _ = driver.handle(.phaseBegan(RunPhase("next")))
+    let more = driver.submit((11...20).map { testRequest($0) })
+    #expect(more.failure == nil && driver.machine.summary.quarantined == 0)
+    #expect(failAll(&driver) == nil && driver.machine.summary.quarantined == 10)
+  }
+
+  @Test("abort a restarted run only once the recipe has said how many jobs are to come")
+  func restarted() {
+    let jobs = (1...20).map {
+      RestoredJob(job: testJob($0), givenTo: ["alice"], failedOn: ["alice"], state: .quarantined)
     }
+    var driver = Driver(restored: RestoredRun(phase: .answering, jobs: jobs, jobsDone: 980))
+    #expect((driver.handle(.phaseBegan(.answering)) + driver.pass(.seconds(1))).failure == nil)
+    #expect(driver.submit([], JobOutlook(unsubmitted: 1_000)).failure == nil)
+    let failure = driver.submit([], JobOutlook(unsubmitted: 999)).failure
+    #expect(failure == .tooManyQuarantined(driver.machine.summary, jobs: 1_999, allowed: 19))
+  }
+
+  @Test(
+    "do not show that a model is unusable if it has worked before a restart",
+    arguments: [false, true])
+  func workedBefore(hasWorked: Bool) {
+    var driver = Driver(
+      resuming: RestoredRun(phase: .answering, workingModels: hasWorked ? [teacher] : []))
+    _ = driver.submit((1...100).map { testRequest($0) })
+    var effects: [Effect] = []
+    for worker in [alice, bob] {
+      let given = (driver.join(worker) + driver.beat(worker)).assignments(to: worker)
+      effects += report(&driver, given, .modelUnusable(teacher, "a shard is missing"), worker)
+    }
+    #expect((effects.failure == nil) == hasWorked)
   }
 }

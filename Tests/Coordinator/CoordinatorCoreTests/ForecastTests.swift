@@ -1,54 +1,62 @@
-import Distillation
-import Domain
+import ComdDomain
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("The ETA of a run")
 struct ForecastTests {
-  /// Each phase of the first iteration takes a hundred seconds.
-  private func forecast(until last: RunPhase) -> (PhaseHistory, now: Double) {
-    var forecast = PhaseHistory()
-    var phase = RunPhase.preparing
+  private static func phases(_ kinds: [String], in iteration: Int) -> [RunPhase] {
+    kinds.map { RunPhase($0, iteration: iteration) }
+  }
+
+  /// Three iterations, of which the last has one phase less.
+  private let expected =
+    [.preparing] + phases(["answering", "tuning", "augmenting"], in: 1)
+    + phases(["answering", "tuning", "augmenting"], in: 2) + phases(["answering", "tuning"], in: 3)
+
+  /// Each phase before `last` takes a hundred seconds.
+  private func history(until last: RunPhase) -> (PhaseHistory, now: Double) {
+    var history = PhaseHistory()
     var now = 1000.0
-    while phase != last {
-      forecast.begin(phase, at: now)
+    for phase in expected.prefix(while: { $0 != last }) {
+      history.begin(phase, at: now)
       now += 100
-      phase = phase.next(iterations: 3)
     }
-    forecast.begin(last, at: now)
-    return (forecast, now)
+    history.begin(last, at: now)
+    return (history, now)
   }
 
   @Test("is unknown until each remaining kind of phase has run once")
   func unknown() {
-    let (forecast, now) = forecast(until: .fineTuning(iteration: 1))
-    #expect(
-      forecast.remaining(in: .fineTuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
+    let phase = RunPhase("tuning", iteration: 1)
+    let (history, now) = history(until: phase)
+    #expect(history.remaining(in: phase, left: 5, expected: expected, at: now) == nil)
+  }
+
+  @Test("is unknown in a phase that the recipe has not announced")
+  func unexpected() {
+    let (history, now) = history(until: RunPhase("tuning", iteration: 3))
+    #expect(history.remaining(in: RunPhase("other"), left: 5, expected: expected, at: now) == nil)
   }
 
   @Test("sums the remaining phases, using their earlier durations")
   func sum() {
-    let phase = RunPhase.assessing(iteration: 2)
-    let (forecast, now) = forecast(until: phase)
-    // Augmenting, answering, fine-tuning, evaluating and assessing follow.
-    #expect(forecast.remaining(in: phase, left: 30, iterations: 3, at: now) == 530)
-    #expect(forecast.remaining(in: phase, left: nil, iterations: 3, at: now + 40) == 560)
-    #expect(forecast.elapsed(at: now) == 1100)
-    #expect(forecast.remaining(in: .finished, left: nil, iterations: 3, at: now) == 0)
+    let phase = RunPhase("tuning", iteration: 2)
+    let (history, now) = history(until: phase)
+    // Augmenting, answering and tuning follow.
+    #expect(history.remaining(in: phase, left: 30, expected: expected, at: now) == 330)
+    #expect(history.remaining(in: phase, left: nil, expected: expected, at: now + 40) == 360)
+    #expect(history.elapsed(at: now) == 500)
+    #expect(history.remaining(in: .finished, left: nil, expected: expected, at: now) == 0)
   }
 
   @Test("ignores the time during which the run was stopped")
   func stopped() {
-    var forecast = PhaseHistory()
-    for (name, at) in [("assessing", 0.0), ("augmenting", 100), ("assessing", 200)] {
-      forecast.begin(
-        name == "assessing" ? .assessing(iteration: 1) : .augmenting(iteration: 1), at: at)
-    }
-    forecast.begin(.augmenting(iteration: 2), at: 90_000)
-    forecast.begin(.assessing(iteration: 3), at: 90_100)
-    let left = forecast.remaining(
-      in: .assessing(iteration: 3), left: nil, iterations: 3, at: 90_100)
-    #expect(left == 100)
+    let history = PhaseHistory(phases: [
+      ("tuning 1", 0), ("augmenting 1", 100), ("tuning 2", 200), ("augmenting 2", 90_000),
+      ("tuning 3", 90_100),
+    ])
+    let last = RunPhase("tuning", iteration: 3)
+    #expect(history.remaining(in: last, left: nil, expected: expected, at: 90_100) == 100)
   }
 }

@@ -1,6 +1,5 @@
-@testable import CoordinatorCore
-import Distillation
-import Domain
+@testable import ComdCoordinatorCore
+import ComdDomain
 import Glibc
 import TestSupport
 import Testing
@@ -33,33 +32,14 @@ struct JobTests {
 
   @Test("that an endpoint rejects is quarantined at once: its worker has already retried")
   func refusedByServer() throws {
-    var input = testInput()
-    input.served = [input.teacher]
-    var driver = Driver(instructions: 1, input: input)
+    var driver = Driver(instructions: 1) { $0.servedModels = [teacher] }
     var hello = testHello(alice)
-    hello.served = [input.teacher]
+    hello.served = [teacher]
     _ = driver.say(.hello(hello), alice)
     let assignment = try #require(driver.beat(alice, credit: 1).assignments(to: alice).first)
     let refusal = JobReport(assignment, .failure(.requestRefused("too long")))
     let effects = driver.say(.reports([refusal]), alice)
     #expect(effects.persisted.contains(.quarantined(assignment.job)))
-  }
-
-  @Test("whose answer is truncated causes no warning until one in ten is")
-  func truncated() throws {
-    var driver = Driver(instructions: 40)
-    _ = driver.join(alice)
-    var notes: [Note] = []
-    var effects = driver.beat(alice, credit: 1)
-    for number in 0..<40 {
-      let assignment = try #require(effects.assignments(to: alice).first)
-      let result = GenerationResult(
-        text: "a", tokens: [], stop: number < 20 ? .stopToken : .maxTokens, promptTokens: 1)
-      effects = driver.say(.reports([JobReport(assignment, .success(result))]), alice)
-      notes += effects.notes
-    }
-    let said = notes.filter { if case .answersTruncated = $0 { true } else { false } }
-    #expect(said == [.answersTruncated(10, of: 30)])
   }
 
   @Test("is not reassigned while its worker lists it in heartbeats")
@@ -128,6 +108,7 @@ struct JobTests {
       twin.persisted.contains(.duplicate(success(first, "yes"), from: alice, equal: true)))
     let counts = driver.machine.scheduler.board.counts
     #expect(counts.accepted == 1)
+    #expect((accepted + repeated + twin).delivered.map(\.id) == [first.job])
     #expect(counts.duplicatesCompared == 1)
     #expect(counts.duplicatesDiffering == 0)
   }
@@ -145,7 +126,7 @@ struct JobTests {
     #expect(twin.notes.contains(.duplicateResultMismatch(first.job, from: alice)))
   }
 
-  @Test("that fails on three workers is quarantined, and its instruction is skipped")
+  @Test("that fails on three workers is quarantined, and reaches the recipe without a result")
   func quarantine() throws {
     var driver = Driver(instructions: 1)
     var effects: [Effect] = []
@@ -155,10 +136,10 @@ struct JobTests {
       effects = driver.fail(assignment, on: worker)
     }
     #expect(effects.persisted.contains(.quarantined(JobID(1))))
-    #expect(driver.machine.state.teacherAnswers.values.count { $0 == .unavailable } == 1)
+    #expect(effects.delivered == [EndedJob(testJob(1), nil)])
     #expect(
       driver.machine.explain(.job(JobID(1))).description
-        == "job 1, the teacher's answer to instruction 1: quarantined: it failed on alice, bob, "
+        == "job 1 (answers: instruction 1): quarantined: it failed on alice, bob, "
         + "carol: the prompt has 9 tokens (max 8)")
   }
 
@@ -187,8 +168,9 @@ struct JobTests {
 
   @Test("with a cached result ends without a worker")
   func reuse() throws {
-    var driver = Driver(instructions: 0, reuse: true)
-    driver = Driver(instructions: 2, reuse: true)
+    var driver = Driver(instructions: 0) { $0.reuse = true }
+    let queries = [testJob(1), testJob(2)].map { AddressQuery(job: $0.id, address: $0.address) }
+    #expect(driver.submit([testRequest(1), testRequest(2)]).requests == [.lookUp(queries)])
     _ = driver.join(alice)
     #expect(driver.beat(alice).assignments(to: alice).isEmpty, "handed out before the look-up")
     let effects = driver.handle(
@@ -199,22 +181,43 @@ struct JobTests {
       effects.persisted.contains {
         if case .reused(JobID(1), _) = $0 { true } else { false }
       })
+    #expect(effects.delivered == [EndedJob(testJob(1), .success(testResult("known")))])
     #expect(effects.assignments(to: alice).map(\.job) == [JobID(2)])
   }
 
   @Test("with the same request as another shares its result and is computed once")
   func following() throws {
-    // Without an image, the blind student gets exactly the same request as the student.
-    var driver = Driver(instructions: 0, input: testInput(items: 1))
-    _ = driver.join(alice)
+    var driver = Driver(instructions: 1)
+    var twin = testRequest(1)
+    twin.label = JobArray("others", role: .judge)[7]
+    _ = driver.submit([twin]) + driver.join(alice)
+    #expect(driver.machine.role(of: JobID(2)) == .judge)
     let assignments = driver.beat(alice, credit: 9).assignments(to: alice)
-    #expect(assignments.count == 2)
-    let student = try #require(assignments.first { $0.request.model == digest(200) })
-    let effects = driver.report(student, "a", from: alice)
-    #expect(
-      effects.persisted.contains {
-        if case .reused(_, student.address) = $0 { true } else { false }
-      })
+    try #require(assignments.count == 1)
+    let effects = driver.report(assignments[0], "a", from: alice)
+    #expect(effects.persisted.contains(.reused(JobID(2), address: twin.address)))
+    #expect(effects.delivered.map(\.label) == [JobArray.answers[1], twin.label])
+    #expect(effects.delivered.allSatisfy { $0.outcome == .success(testResult("a")) })
+  }
+
+  @Test("with the same request as a quarantined one is quarantined when it is submitted")
+  func followingQuarantined() {
+    let stored = RestoredJob(job: testJob(1), givenTo: [], failedOn: [], state: .quarantined)
+    var driver = Driver(resuming: RestoredRun(phase: .answering, jobs: [stored]))
+    var twin = testRequest(1)
+    twin.label.index = 2
+    let delivered = driver.submit([twin]).delivered
+    #expect(delivered.map(\.label) == [twin.label] && delivered.first?.outcome == nil)
+  }
+
+  @Test("that is the first to succeed with its model stores that the model works")
+  func modelWorked() {
+    var driver = Driver(instructions: 2)
+    let given = (driver.join(alice) + driver.beat(alice)).assignments(to: alice)
+    let stores = given.map {
+      driver.report($0, "a", from: alice).persisted.contains(.modelWorked(teacher))
+    }
+    #expect(stores == [true, false])
   }
 
   @Test("is unaffected by a report that does not match it")
@@ -342,7 +345,7 @@ struct PlacementTests {
       }
     }
     let time = threadNanoseconds() - start
-    #expect(driver.machine.phase == .fineTuning(iteration: 1))
+    #expect(driver.machine.summary.ended == count)
     return Double(time) / Double(count)
   }
 

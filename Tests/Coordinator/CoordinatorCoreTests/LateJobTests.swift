@@ -1,5 +1,5 @@
-@testable import CoordinatorCore
-import Domain
+@testable import ComdCoordinatorCore
+import ComdDomain
 import TestSupport
 import Testing
 
@@ -62,6 +62,17 @@ struct LateJobTests {
     #expect(effects.assignments(to: bob).map(\.job) == [all[7].job])
   }
 
+  @Test("stays with its worker while the recipe has requests that wait for the window")
+  func moreToCome() throws {
+    var (driver, late, _) = try aliceIsLate(ended: 7)
+    _ = driver.submit([], JobOutlook(unsubmitted: 1))
+    let effects = driver.pass(.seconds(3), holding: [alice: [late.job], bob: []])
+    #expect(effects.assignments(to: bob).isEmpty)
+    // Requests that depend on the late job cannot keep the other workers busy.
+    _ = driver.submit([], JobOutlook(dependent: 1))
+    #expect(driver.handle(.tick).assignments(to: bob).map(\.job) == [late.job])
+  }
+
   @Test("stays with its worker while much of the phase remains")
   func tooEarly() throws {
     var (driver, late, others) = try aliceIsLate(ended: 4)
@@ -82,7 +93,7 @@ struct LateJobTests {
           late.job,
           .leased(
             to: alice, attempt: 1, listed: true, since: driver.now - Moment(sinceStart: .zero)),
-          kind: .teacherAnswer(InstructionID(late.job.number))))
+          subject: "answers: instruction \(late.job.number)"))
     // Bob has failed at it and does not get it again; Carol gets it, and Alice is lost.
     _ = driver.join(carol)
     let again = driver.pass(.seconds(1), holding: [alice: [late.job], bob: [], carol: []])

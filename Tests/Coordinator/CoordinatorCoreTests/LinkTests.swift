@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("Training workers that cannot reach each other") struct LinkTests {
   func unreachable(_ peers: WorkerID...) -> WorkerMessage {
@@ -21,9 +21,9 @@ import Testing
   }
 
   @Test("receive the list of their peers to test the links") func told() {
-    var driver = Driver(input: testInput(captions: true))
+    var driver = Driver(instructions: 0)
     for worker in [alice, bob] { _ = driver.join(worker) }
-    let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 4))
+    let effects = driver.handle(.trainingRequested(testPlan()))
     for (worker, other) in [(alice, bob), (bob, alice)] {
       let lists = effects.messages(to: worker).compactMap { message -> [WorkerID]? in
         if case .testLinks(_, let peers) = message { peers.map(\.worker) } else { nil }

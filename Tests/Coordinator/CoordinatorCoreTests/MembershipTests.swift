@@ -1,5 +1,5 @@
-@testable import CoordinatorCore
-import Domain
+@testable import ComdCoordinatorCore
+import ComdDomain
 import TestSupport
 import Testing
 
@@ -165,7 +165,7 @@ struct MembershipTests {
     #expect(driver.beat(alice).assignments(to: alice).isEmpty)
     #expect(
       "\(driver.machine.explain(.job(JobID(1))))"
-        == "job 1, the teacher's answer to instruction 1: waiting: the run is paused")
+        == "job 1 (answers: instruction 1): waiting: the run is paused")
     #expect(!driver.handle(.command(.resume)).assignments(to: alice).isEmpty)
   }
 
@@ -174,14 +174,14 @@ struct MembershipTests {
     var driver = Driver(instructions: 1)
     #expect(
       driver.machine.explain(.phase)
-        == .phase(.answering(iteration: 1), [.noWorkers, .jobs(waiting: 1, leased: 0)]))
+        == .phase(.answering, [.noWorkers, .jobs(waiting: 1, leased: 0)]))
     let question = InstructionID(1)
     let waiting = driver.machine.explain(.job(JobID(1)))
-    #expect(waiting == .job(JobID(1), .noWorkers, kind: .teacherAnswer(question)))
+    #expect(waiting == .job(JobID(1), .noWorkers, subject: "answers: instruction 1"))
     #expect(driver.machine.explain(.question(question)) == waiting)
     #expect(
       driver.machine.explain(.question(InstructionID(2)))
-        == .quietQuestion(InstructionID(2), .answering(iteration: 1)))
+        == .quietQuestion(InstructionID(2), .answering))
     #expect(
       driver.machine.explain(.worker("zoe")) == .worker("zoe", .unknown))
     _ = driver.join(alice)
@@ -193,10 +193,10 @@ struct MembershipTests {
       driver.machine.explain(.job(JobID(1)))
         == .job(
           JobID(1), .leased(to: alice, attempt: 1, listed: false, since: .zero),
-          kind: .teacherAnswer(question)))
+          subject: "answers: instruction 1"))
     #expect(
       driver.machine.explain(.job(JobID(5)))
-        == .job(JobID(5), .unknown, kind: nil))
+        == .job(JobID(5), .unknown, subject: nil))
   }
 }
 

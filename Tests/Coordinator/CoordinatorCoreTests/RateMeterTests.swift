@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("Job throughput")
 struct RateMeterTests {
@@ -43,12 +43,12 @@ struct RateMeterTests {
   @Test("forgets a fast endpoint's jobs once only the student's are left")
   func endpoint() {
     var meter = RateMeter()
-    let samples: [(Int, Int, Set<ModelRole>)] = [
-      (0, 0, [.teacher, .student]), (2, 90, [.teacher, .student]), (4, 100, [.student]),
-      (24, 102, [.student]),
+    let samples: [(Int, Int, Set<String>)] = [
+      (0, 0, ["teacher", "student"]), (2, 90, ["teacher", "student"]), (4, 100, ["student"]),
+      (24, 102, ["student"]),
     ]
-    for (second, count, roles) in samples {
-      meter.sample(settled: count, computed: count, roles: roles, at: .zero + .seconds(second))
+    for (second, count, arrays) in samples {
+      meter.sample(settled: count, computed: count, arrays: arrays, at: .zero + .seconds(second))
     }
     #expect(meter.perSecond == 0.1)
   }

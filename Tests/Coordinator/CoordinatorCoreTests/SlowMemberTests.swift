@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("A straggler in training") struct SlowMemberTests {
   /// Five steps of this duration, with each worker's seconds per rank.

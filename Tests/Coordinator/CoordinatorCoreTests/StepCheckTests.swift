@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 /// The reports of four workers that repeatedly compute the gradients of a step.
 private struct Claims {
@@ -214,20 +214,14 @@ struct CheckedTrainingTests {
   @Test("rolls back no step from before a restart because of a worker that joined later")
   func joinedLater() throws {
     for isNew in [true, false] {
-      let plan = TrainingPlan(
-        training: .pretraining, model: digest(200), dataset: digest(4),
-        arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
       var training = RestoredTraining(
-        plan: plan, attempt: 12, stepsCommitted: 5,
+        plan: testPlan(), attempt: 12, stepsCommitted: 5,
         lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)
       training.firstUnconfirmed = 0
       training.workers = isNew ? ["alice", "bob"] : ["alice", "bob", "carol"]
       var group = Group([])
       group.driver = Driver(
-        restored: RestoredRun(
-          phase: .pretraining, instructions: testPool(1, 1), tuningIteration: [1],
-          trainings: [training]),
-        input: testInput(captions: true)
+        resuming: RestoredRun(phase: .pretraining, trainings: [training])
       ) { $0.verification = Verification(share: 1, seed: 1) }
       for worker in [alice, bob, carol] { _ = group.driver.join(worker) }
       var effects = [alice, bob, carol].flatMap { group.ready($0, 5, kept: Array(0..<8)) }

@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 /// A run in projector pretraining with these workers, and the messages that they receive.
 struct Group {
@@ -17,17 +17,19 @@ struct Group {
     gradientFormat: FloatFormat = .f32, verification: Verification? = nil,
     validatedEpochs: Int? = nil
   ) {
-    driver = Driver(input: testInput(captions: true)) {
-      $0.pretrain.gradientFormat = gradientFormat
-      $0.verification = verification
-      if let validatedEpochs {
-        ($0.pretrain.stopsEarly, $0.pretrain.epochs) = (true, validatedEpochs)
-      }
-      $0.pretrain.checkpointEvery = checkpointEvery
-      $0.pretrain.optimizerReplicas = replicaCount
-    }
+    driver = Driver(restored: RestoredRun()) { $0.verification = verification }
+    _ = driver.handle(.phaseBegan(.pretraining))
     for worker in workers { _ = driver.join(worker) }
-    _ = driver.handle(.datasetBuilt(training, dataset: digest(4), samples: samples))
+    let plan = testPlan(training, samples: samples) { arguments in
+      arguments.gradientFormat = gradientFormat
+      arguments.checkpointEvery = checkpointEvery
+      arguments.optimizerReplicas = replicaCount
+      if let validatedEpochs {
+        arguments.stopsEarly = true
+        arguments.epochs = validatedEpochs
+      }
+    }
+    _ = driver.handle(.trainingRequested(plan))
   }
 
   static func set(_ shards: [Int]) -> ChunkSet {

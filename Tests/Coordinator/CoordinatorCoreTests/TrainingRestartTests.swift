@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("Training after a restart")
 struct TrainingRestartTests {
@@ -10,17 +10,14 @@ struct TrainingRestartTests {
   private func driver(
     committed: Int, checkpoint: TrainingCheckpoint?, present: [WorkerID] = [alice, bob]
   ) -> Driver {
-    let plan = TrainingPlan(
-      training: .pretraining, model: digest(200), dataset: digest(4),
-      arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: checkpoint)
+    var plan = testPlan()
+    plan.checkpoint = checkpoint
     let training = RestoredTraining(
       plan: plan, attempt: 12, stepsCommitted: committed,
       lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)
     return Driver(
-      restored: RestoredRun(
-        phase: .pretraining, instructions: testPool(1, 1), tuningIteration: [1],
-        trainings: [training], present: present.map(\.name)),
-      input: testInput(captions: true))
+      resuming: RestoredRun(
+        phase: .pretraining, trainings: [training], present: present.map(\.name)))
   }
 
   private func pass(

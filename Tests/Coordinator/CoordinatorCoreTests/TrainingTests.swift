@@ -1,10 +1,9 @@
-import Distillation
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
-@testable import ExchangePlan
+@testable import ComdCoordinatorCore
+@testable import ComdExchangePlan
 
 /// The shards that get their missing replicas, plus a few that balance the load.
 private func shardsMovedMax(_ plan: StepPlan) -> Int {
@@ -14,17 +13,6 @@ private func shardsMovedMax(_ plan: StepPlan) -> Int {
 
 @Suite("A training step")
 struct TrainingTests {
-  @Test("trains in the student's precision")
-  func precision() {
-    var driver = Driver(input: testInput(captions: true)) { $0.roles.student.precision = .bf16 }
-    _ = driver.join(alice)
-    let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 4))
-    let recipes = effects.persisted.compactMap { change in
-      if case .trainingPlanned(let plan) = change { plan.arguments } else { nil }
-    }
-    #expect(recipes.map(\.precision) == [.bf16])
-  }
-
   @Test("opens when all connected workers are ready, with ranks and shards for each")
   func opens() throws {
     var group = Group([alice, bob, carol])
@@ -325,6 +313,9 @@ struct TrainingTests {
     let effects = group.driver.say(.exported(student), bob)
     #expect(effects.persisted.contains(.trainingFinished(student)))
     #expect(effects.messages(to: bob).contains(.endTraining(group.training)))
-    #expect(group.driver.machine.phase == .answering(iteration: 1))
+    #expect(effects.requests == [.deliverStudent(student)])
+    #expect(!group.driver.machine.isTrainingBusy)
+    // A worker that has missed the end is told again.
+    #expect(group.ready(bob, 1).messages(to: bob) == [.endTraining(group.training)])
   }
 }

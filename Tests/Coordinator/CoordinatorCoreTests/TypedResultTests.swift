@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("A reported result")
 struct TypedResultTests {
@@ -38,26 +38,5 @@ struct TypedResultTests {
       #expect(effects.notes == [.invalidMessage(alice, .otherResultType(job.job))])
     }
     #expect(driver.machine.acceptedResults == 0)
-  }
-
-  @Test("of a judge reaches the assessment as scores, not as text")
-  func scores() {
-    var driver = Driver(
-      restored: RestoredRun(
-        phase: .assessing(iteration: 1), instructions: testPool(1, 1), tuningIteration: [1],
-        ended: [EndedJob(id: JobID(1), purpose: .teacherAnswer(InstructionID(1)), text: "a dog")],
-        jobsCreated: 1))
-    var effects = driver.join(alice) + driver.beat(alice, credit: 4)
-    var result = testResult("no numbers")
-    result.scores = JudgeScores(7.43, 2.08)
-    // The student's answer, then the judgement in both orders.
-    for _ in 0..<2 {
-      let reports = effects.assignments(to: alice).map { JobReport($0, .success(result)) }
-      effects = driver.say(.reports(reports), alice)
-    }
-    let assessed = effects.persisted.compactMap { change -> ScorePair? in
-      if case .assessed(_, _, .judged(let first, _, _, _)) = change { first } else { nil }
-    }
-    #expect(assessed == [ScorePair(teacher: 7.43, student: 2.08)])
   }
 }

@@ -1,17 +1,14 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import CoordinatorCore
+@testable import ComdCoordinatorCore
 
 @Suite("A worker that makes others wait")
 struct UnreliableWorkerTests {
   private func training(_ records: [String: MemberRecord]) -> TrainingMachine {
-    let plan = TrainingPlan(
-      training: .pretraining, model: digest(200), dataset: digest(4),
-      arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
-    return TrainingMachine(
-      RestoredTraining(plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil),
+    TrainingMachine(
+      RestoredTraining(planned: testPlan()),
       records: records, isNew: true, timing: Timing(), at: .zero)
   }
 

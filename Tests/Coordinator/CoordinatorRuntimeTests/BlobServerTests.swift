@@ -1,13 +1,14 @@
-import Domain
+import ClusterFixtures
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import WireFormat
+import ComdWireFormat
 import TestSupport
 import Testing
 
-@testable import CoordinatorRuntime
-@testable import Transport
+@testable import ComdCoordinatorRuntime
+@testable import ComdTransport
 
 /// A blob server on the loopback interface, backed by an empty folder.
 private struct Served {

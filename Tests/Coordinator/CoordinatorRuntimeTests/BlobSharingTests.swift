@@ -1,14 +1,14 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import Locks
+import ComdLocks
 import TestSupport
 import Testing
-import Transport
+import ComdTransport
 
-@testable import CoordinatorRuntime
-@testable import WorkerRuntime
+@testable import ComdCoordinatorRuntime
+@testable import ComdWorkerRuntime
 
 private let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

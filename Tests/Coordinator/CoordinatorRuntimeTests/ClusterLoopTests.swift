@@ -1,16 +1,14 @@
-import ChatTemplates
-import CoordinatorCore
-import Distillation
-import Domain
+import ComdCoordinatorCore
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import WireFormat
-import Store
+import ComdWireFormat
+import ComdStore
 import Testing
-import Transport
+import ComdTransport
 
-@testable import CoordinatorRuntime
+@testable import ComdCoordinatorRuntime
 
 /// A coordinator's loop with a real store and real sockets. The test passes it each batch of
 /// messages, in place of the socket loop.
@@ -27,32 +25,23 @@ private struct Control {
     keys = try CurveKeyPair.generate()
     server = try MessageServer(
       endpoint: "tcp://127.0.0.1:0", security: .curve(keys, allowed))
-    let role = RoleSampling(temperature: 0, maxTokens: 4)
-    let arguments = TrainingArguments(learningRate: 1, trained: .all, seed: 0)
-    let settings = RunSettings(
-      run: "loop", method: Method(iterations: 1), prompts: try PromptSet(),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: arguments,
-      finetune: arguments
-    )
     loop = ClusterLoop(
       machine: RunMachine(
-        settings: settings, restored: RestoredRun(), address: { Digest(of: $0) }, at: .zero),
+        settings: MachineSettings(run: "loop"), restored: RestoredRun(),
+        address: { Digest(of: $0) }, at: .zero),
       store: store, control: server,
-      requests: AsyncStream.makeStream(of: Request.self).continuation,
       silenceAtWork: .seconds(600),
       log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
   }
 
   /// Prepares a run with one job to lease.
-  func prepare(hasPretraining: Bool = false) async throws {
-    let input = RunInput(
-      recipe: CompetitiveRecipe(), teacher: Digest(hashing: "teacher".utf8),
-      student: Digest(hashing: "student".utf8),
-      hasPretraining: hasPretraining, evaluationSets: [])
-    let instruction = Instruction(
-      id: InstructionID(1), images: [], text: "why?", type: .conversation,
-      lineage: .imported(record: "r", turn: 0))
-    try await loop.handle(.prepared(input, pool: [instruction]))
+  func prepare() async throws {
+    let request = GenerationRequest(
+      model: Digest(hashing: "teacher".utf8), prompt: Prompt([.text("why?")]),
+      sampling: Sampling(temperature: 0, maxTokens: 4, seed: 0))
+    let label = JobArray("questions", role: .teacher)[0]
+    try await loop.enter(RunPhase("asking"), keepsJobs: true)
+    _ = try await loop.submit([LabeledRequest(label, request)], outlook: JobOutlook())
   }
 
   /// Authorizes a worker with this name and connects it.
@@ -248,10 +237,13 @@ struct ClusterLoopTests {
   @Test("accepts a student only after its upload is complete")
   func uploadedStudent() async throws {
     let control = try Control()
-    try await control.prepare(hasPretraining: true)
     let training = TrainingID.pretraining
-    try await control.loop.handle(
-      .datasetBuilt(training, dataset: Digest(hashing: [4]), samples: 1))
+    let plan = TrainingPlan(
+      training: training, model: Digest(hashing: "student".utf8), dataset: Digest(hashing: [4]),
+      arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 0), stepsTotal: 1,
+      checkpoint: nil)
+    try await control.loop.enter(RunPhase("training"), keepsJobs: true)
+    try await control.loop.handle(.trainingRequested(plan))
     let (client, _) = try await control.join(worker)
     func isReady(at step: Int) async throws {
       let progress = TrainingProgress(

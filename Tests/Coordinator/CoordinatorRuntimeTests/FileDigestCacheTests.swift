@@ -1,10 +1,10 @@
-import Datasets
-import Domain
+import ComdDatasets
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Testing
 
-@testable import CoordinatorRuntime
+@testable import ComdCoordinatorRuntime
 
 @Suite("The file digest cache")
 struct InventoryTests {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import CoordinatorRuntime
+@testable import ComdCoordinatorRuntime
 
 @Suite("The keys of a cluster") struct KeyRingTests {
   private let folder = FileManager.default.temporaryDirectory

@@ -1,15 +1,15 @@
-import ChatTemplates
+import ComdChatTemplates
 import ClusterFixtures
-import Domain
+import ComdDomain
 import Logging
-import PromptEncoding
-import Settings
+import ComdPromptEncoding
+import ComdSettings
 import TestSupport
 import Testing
-import Transport
-import WireFormat
+import ComdTransport
+import ComdWireFormat
 
-@testable import CoordinatorRuntime
+@testable import ComdCoordinatorRuntime
 
 @Suite("Predictions on a cluster", .timeLimit(.minutes(2)))
 struct PredictionClusterTests {
@@ -21,7 +21,7 @@ struct PredictionClusterTests {
   {
     let tiny = try TinyCluster(instructions: 4)
     defer { tiny.remove() }
-    let settings = try ClusterSettings.load(file: tiny.config)
+    let settings = try RunSettings.load(file: tiny.config)
     let ring = try KeyRing.make(
       folder: tiny.folder + "/keys", workers: ["w1", "w2"], control: "tcp://127.0.0.1:1",
       bulk: "tcp://127.0.0.1:1")

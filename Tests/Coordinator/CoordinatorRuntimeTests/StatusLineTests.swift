@@ -1,7 +1,7 @@
-import CoordinatorCore
+import ComdCoordinatorCore
 import Testing
 
-@testable import CoordinatorRuntime
+@testable import ComdCoordinatorRuntime
 
 @Suite("The status line")
 struct StatusLineTests {

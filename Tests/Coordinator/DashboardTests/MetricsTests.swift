@@ -1,10 +1,10 @@
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Dashboard
+@testable import ComdDashboard
 
 @Suite("Metrics")
 struct MetricsTests {

@@ -1,12 +1,12 @@
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 import Foundation
-import Settings
-import Locks
+import ComdSettings
+import ComdLocks
 import TestSupport
 import Testing
 
-@testable import Dashboard
+@testable import ComdDashboard
 
 @Suite("The dashboard", .timeLimit(.minutes(2)))
 final class StatusServerTests {

@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("A backup of a run")
 struct BackupTests {

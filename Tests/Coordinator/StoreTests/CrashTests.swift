@@ -1,10 +1,10 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import TestSupport
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 /// Simulates a killed process by copying the files while the store is open.
 private func crashImage(of folder: String) throws -> String {
@@ -130,6 +130,7 @@ struct FolderTests {
     let store = try RunStore(folder: folder)
     var run = RandomRun(seed: 5)
     for _ in 0..<60 { try store.commit(run.turn()) }
+    try store.write(records(1), knownRetractions: 0)
     let database = try Database(folder + "/run.sqlite")
     let columns = try database.rows(
       """
@@ -145,8 +146,12 @@ struct FolderTests {
         try? database.execute("UPDATE OR IGNORE \(table) SET \(column) = \(value)")
         do throws(StoreError) {
           let largest = wholeNumbers(in: try store.restore()).map(\.magnitude).max() ?? 0
-          #expect(largest <= 1 << 48, "\(table).\(column) = \(value)")
+          // An index in an array may come from a digest, and nothing is computed from it.
+          let limit: UInt = table == "jobs" && column == "item" ? .max : 1 << 48
+          #expect(largest <= limit, "\(table).\(column) = \(value)")
           _ = try store.report(run: "", sets: ["shapes"])
+          _ = try store.instructions(iteration: 1)
+          _ = try store.trainingImages()
         } catch {
           #expect("\(error)".contains("run.sqlite"))
           refused.insert("\(table).\(column)")
@@ -157,7 +162,10 @@ struct FolderTests {
           """)
       }
     }
-    #expect(refused.isSuperset(of: ["steps.tokens", "job_states.attempts", "instructions.id"]))
+    #expect(
+      refused.isSuperset(of: [
+        "steps.tokens", "job_states.attempts", "instructions.id", "jobs.item",
+      ]))
     #expect(try store.restore() == run.model.restored)
     store.close()
   }
@@ -184,7 +192,7 @@ struct FolderTests {
     // A finished run has written its student.
     try FileManager.default.removeItem(atPath: folder + "/student")
     let last = try RunStore(folder: folder)
-    try last.commit([.phase(.finished)])
+    try last.commit([.phase(.finished, firstJob: JobID(1))])
     last.close()
     try put()
     try RunStore(folder: folder).close()

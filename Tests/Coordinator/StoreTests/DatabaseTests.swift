@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("A connection to SQLite")
 struct DatabaseTests {

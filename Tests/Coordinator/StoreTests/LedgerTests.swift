@@ -1,11 +1,11 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
-import Locks
+import ComdLocks
 import TestSupport
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 /// Answers with the number of the request, and refuses the prompt "no".
 private final class CountingBackend: Backend {

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A minimal in-memory reference model that the real store is compared with.
 struct ModelRun {
@@ -7,6 +7,7 @@ struct ModelRun {
     case leased(to: WorkerID)
     case done(GenerationResult)
     case quarantined
+    case discarded
   }
 
   struct ModelJob {
@@ -18,6 +19,13 @@ struct ModelRun {
     var failures: [Int: String] = [:]
     var ended: Set<Int> = []
     var unconfirmed: [UnconfirmedResult] = []
+
+    var isUnfinished: Bool {
+      switch state {
+      case .open, .leased: true
+      case .done, .quarantined, .discarded: false
+      }
+    }
   }
 
   struct ModelStep {
@@ -26,24 +34,20 @@ struct ModelRun {
   }
 
   var phase = RunPhase.preparing
-  var instructions: [InstructionID: (Instruction, Int)] = [:]
+  var firstJobOfPhase = JobID(1)
   var jobs: [JobID: ModelJob] = [:]
   var results: [Digest: GenerationResult] = [:]
-  var assessments: [[Int64]: RestoredRun.AssessedInstruction] = [:]
-  var proposals: [[Int64]: RestoredRun.Proposal] = [:]
+  var workingModels: Set<Digest> = []
   var trainings: [TrainingID: RestoredTraining] = [:]
   var steps: [TrainingID: [Int: ModelStep]] = [:]
-  var evaluations: [String: EvaluationScore] = [:]
   var present: [String: WorkerID] = [:]
   var joined: Set<String> = []
 
   mutating func apply(_ change: Change) {
     switch change {
-    case .phase(let phase): self.phase = phase
-    case .instructionsAdded(let added, let iteration):
-      for instruction in added where instructions[instruction.id] == nil {
-        instructions[instruction.id] = (instruction, iteration)
-      }
+    case .phase(let phase, let firstJob):
+      self.phase = phase
+      firstJobOfPhase = firstJob
     case .jobsCreated(let created):
       for job in created where jobs[job.id] == nil { jobs[job.id] = ModelJob(job: job) }
     case .leased(let id, let attempt, let worker):
@@ -53,7 +57,7 @@ struct ModelRun {
         case .open, .leased:
           job.givenTo.append(worker.name)
           job.state = .leased(to: worker)
-        case .done, .quarantined: return
+        case .done, .quarantined, .discarded: return
         }
       }
     case .accepted(let report, _):
@@ -79,16 +83,11 @@ struct ModelRun {
       }
     case .quarantined(let id):
       update(id) { job in
-        if case .done = job.state { return }
-        job.state = .quarantined
+        if job.isUnfinished { job.state = .quarantined }
         job.unconfirmed = []
       }
-    case .assessed(let instruction, let iteration, let assessment):
-      assessments[[Int64(iteration), instruction.number]] = RestoredRun.AssessedInstruction(
-        instruction: instruction, iteration: iteration, assessment: assessment)
-    case .proposed(let source, let iteration, let outcome):
-      proposals[[Int64(iteration), source.number]] = RestoredRun.Proposal(
-        from: source, iteration: iteration, outcome: outcome)
+    case .discarded(let id): update(id) { if $0.isUnfinished { $0.state = .discarded } }
+    case .modelWorked(let model): workingModels.insert(model)
     case .trainingPlanned(let plan):
       if trainings[plan.training] == nil {
         trainings[plan.training] = RestoredTraining(
@@ -116,16 +115,14 @@ struct ModelRun {
         guard checkpoint.step >= training.plan.checkpoint?.step ?? 0 else { return }
         training.plan.checkpoint = checkpoint
       }
-    case .trainingFinished(let export): update(export.training) { $0.export = export }
-    case .evaluated(let score):
-      evaluations["\(score.iteration) \(score.set) \(score.subject)"] = score
+    case .trainingFinished(let export): update(export.training) { $0.export = $0.export ?? export }
     case .workerJoined(let worker, _):
       present[worker.name] = worker
       joined.insert(worker.name)
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
     // Compared with the simulation's store, by `FaultyWorkerTests`.
-    case .workerBusy, .stepCost, .distrusted, .discarded: return
+    case .workerBusy, .stepCost, .distrusted: return
     }
   }
 
@@ -151,44 +148,25 @@ struct ModelRun {
   private mutating func finish(_ id: JobID, _ address: Digest) {
     guard let result = results[address] else { return }
     update(id) { job in
-      if case .done = job.state { return }
-      job.state = .done(result)
+      switch job.state {
+      case .open, .leased, .quarantined: job.state = .done(result)
+      case .done, .discarded: return
+      }
     }
   }
 
   var restored: RestoredRun {
-    let iteration: Int =
-      switch phase {
-      case .preparing, .bootstrapping, .pretraining: 0
-      case .answering(let iteration), .probing(let iteration), .fineTuning(let iteration),
-        .evaluating(let iteration),
-        .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
-        iteration
-      case .checkingJudge: 1
-      case .finished: Int.max
-      }
-    let pool = instructions.values.sorted { $0.0.id < $1.0.id }
-    let used = jobs.values.filter { isUsed($0, in: iteration) }.sorted { $0.job.id < $1.job.id }
+    let ofPhase = jobs.filter { $0.key >= firstJobOfPhase }.sorted { $0.key < $1.key }.map(\.value)
     return RestoredRun(
-      phase: phase, instructions: pool.map(\.0), tuningIteration: pool.map(\.1),
-      jobs: used.compactMap { restored($0) },
-      ended: used.compactMap { job in
-        guard case .done(let result) = job.state else { return nil }
-        return EndedJob(
-          id: job.job.id, purpose: job.job.purpose, text: result.text,
-          isTruncated: result.stop.isTruncated)
-      },
+      phase: phase, jobs: ofPhase.compactMap { restored($0) },
+      jobsDone: ofPhase.count { if case .done = $0.state { true } else { false } },
       jobsCreated: jobs.keys.max()?.number ?? 0,
-      assessments: assessments.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value),
-      proposals: proposals.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value),
       trainings: trainings.sorted { $0.key < $1.key }.map { _, training in
         var training = training
         training.workers = joined
         return training
       },
-      evaluations: evaluations.values.sorted {
-        ($0.iteration, $0.set, $0.subject) < ($1.iteration, $1.set, $1.subject)
-      }, present: present.keys.sorted())
+      workingModels: workingModels.sorted(), present: present.keys.sorted())
   }
 
   private func restored(_ job: ModelJob) -> RestoredJob? {
@@ -197,27 +175,11 @@ struct ModelRun {
     case .open: state = .open
     case .leased(let worker): state = .leased(to: worker)
     case .quarantined: state = .quarantined
-    case .done: return nil
+    case .done, .discarded: return nil
     }
     return RestoredJob(
       job: job.job, givenTo: job.givenTo,
       failedOn: job.failures.sorted { $0.key < $1.key }.map(\.value), state: state,
       unconfirmed: job.unconfirmed.sorted { $0.attempt < $1.attempt })
-  }
-
-  private func isUsed(_ job: ModelJob, in iteration: Int) -> Bool {
-    switch job.state {
-    case .open, .leased: return true
-    case .done, .quarantined: break
-    }
-    switch job.job.purpose {
-    case .teacherAnswer, .judgeCheck: return true
-    case .firstInstruction: return iteration == 0
-    case .prediction: return false
-    case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
-      .evaluation(_, _, _, let own), .fineTuning(let own), .candidate(_, let own),
-      .features(_, _, let own):
-      return own >= iteration
-    }
   }
 }

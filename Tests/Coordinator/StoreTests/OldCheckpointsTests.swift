@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("Checkpoints of a training run")
 struct OldCheckpointsTests {

@@ -1,5 +1,5 @@
-import Domain
-import BlobStore
+import ComdDomain
+import ComdBlobStore
 import TestSupport
 
 /// Generates random transactions like those of the state machines, with late and duplicate changes.
@@ -45,20 +45,12 @@ struct RandomRun: RandomValues {
     model.jobs.isEmpty ? nil : model.jobs[pick(model.jobs.keys.sorted())]
   }
 
-  mutating func purpose() -> JobKind {
-    let instruction = InstructionID(Int64(1 + random.below(9)))
-    let iteration = 1 + random.below(3)
-    return switch random.below(5) {
-    case 0: .teacherAnswer(instruction)
-    case 1: .studentAnswer(instruction, iteration: iteration)
-    case 2:
-      .judgement(
-        instruction, iteration: iteration, order: pick(PresentationOrder.allCases), attempt: 2)
-    case 3: .newInstruction(from: instruction, iteration: iteration)
-    default:
-      .evaluation(
-        pick(EvaluationSubject.allCases), set: 1, item: random.below(50), iteration: iteration)
-    }
+  mutating func label() -> JobLabel {
+    let array = pick([
+      JobArray("answers", role: .teacher, unit: .instruction), JobArray("scores é", role: .judge),
+      JobArray("features", role: .student, unit: .image),
+    ])
+    return array[pick([0, 1 + random.below(9), 1 << 40])]
   }
 
   mutating func training() -> TrainingID { TrainingID(iteration: random.below(3)) }
@@ -98,12 +90,13 @@ struct RandomRun: RandomValues {
       return [
         .jobsCreated([
           Job(
-            id: JobID(Int64(model.jobs.count + 1)), purpose: purpose(),
+            id: JobID(Int64(model.jobs.count + 1)), label: label(),
             address: Digest(of: request), request: .generation(request))
         ])
       ]
     }
-    let (id, address) = (entry.job.id, entry.job.address)
+    let id = entry.job.id
+    let address = entry.job.address
     func report(_ outcome: JobOutcome, attempt: Int) -> JobReport {
       JobReport(job: id, attempt: attempt, address: address, outcome: outcome)
     }
@@ -118,12 +111,12 @@ struct RandomRun: RandomValues {
       return [.failed(report(.failure(failure()), attempt: attempt), from: worker)]
     case 4:
       if model.results[address] != nil { return [.reused(id, address: address)] }
-      return [.quarantined(id)]
+      return [pick([.quarantined(id), .quarantined(id), .discarded(id)])]
     default:
       switch entry.state {
       case .open where attempt <= entry.attempts && !entry.ended.contains(attempt):
         return [.unconfirmed(report(.success(result()), attempt: attempt), from: worker)]
-      case .open, .leased, .quarantined: return []
+      case .open, .leased, .quarantined, .discarded: return []
       case .done: break
       }
       return [
@@ -133,52 +126,17 @@ struct RandomRun: RandomValues {
   }
 
   private mutating func bookkeeping() -> Change {
-    let instruction = InstructionID(Int64(1 + random.below(9)))
-    let iteration = 1 + random.below(3)
     switch random.below(6) {
     case 0:
-      return .phase(
-        pick([
-          .pretraining, .answering(iteration: iteration), .fineTuning(iteration: iteration),
-          .evaluating(iteration: iteration), .assessing(iteration: iteration),
-          .augmenting(iteration: iteration), .finished,
-        ]))
-    case 1:
-      let lineage: Lineage = pick([
-        .imported(record: text(), turn: 3), .augmented(from: instruction, iteration: iteration),
-      ])
-      return .instructionsAdded(
-        [
-          Instruction(
-            id: instruction, images: pick([[], [digest()], [digest(), digest()]]), text: text(),
-            type: pick([.detail, InstructionType("other")]), lineage: lineage)
-        ], iteration: iteration)
-    case 2:
-      let judged = Assessment.judged(
-        teacherFirst: ScorePair(teacher: 9, student: 3.5),
-        studentFirst: ScorePair(teacher: 8, student: 4), difficulty: 0.5, difficult: true)
-      return .assessed(
-        instruction, iteration: iteration, pick([judged, .unjudged(lastText: text())]))
-    case 3:
-      return .proposed(
-        from: instruction, iteration: iteration,
-        pick([
-          .admitted(instruction), .rejected(.empty), .rejected(.form(text())),
-          .rejected(.tooSimilar(to: instruction, rougeL: 0.75)), .rejected(.failed),
-        ]))
-    case 4:
+      let phase = pick([RunPhase("once"), RunPhase("again", iteration: random.below(4)), .finished])
+      // Most jobs stay in the phase, so that there is much to restore.
+      return .phase(phase, firstJob: JobID(Int64(1 + random.below(1 + model.jobs.count / 3))))
+    case 1: return .modelWorked(Digest(hashing: [UInt8(random.below(3))]))
+    default:
       return pick([
         .workerJoined(worker(), kernelSet: "avx512"), .workerLeft(worker(), reason: text()),
         .workerBusy(worker(), milliseconds: 5),
       ])
-    default:
-      return .evaluated(
-        EvaluationScore(
-          subject: "student", set: 0, iteration: iteration, items: 9, correct: random.below(9),
-          categories: [
-            CategoryScore(name: "a", items: 4, correct: 2),
-            CategoryScore(name: text(), items: 5, correct: 1),
-          ]))
     }
   }
 

@@ -1,9 +1,10 @@
-import Domain
+import ComdDistillation
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("The report's statistics")
 struct ReportCountingTests {
@@ -34,15 +35,15 @@ struct ReportCountingTests {
       func begin(_ phase: RunPhase, after seconds: Double) throws {
         let event = HistoryEvent(
           at: start + seconds, kind: HistoryEvent.phase, subject: phase.name, words: "")
-        try store.commit([.phase(phase)], history: [event], at: start + seconds)
+        try store.commit([.phase(phase, firstJob: JobID(1))], history: [event], at: start + seconds)
       }
       var cost = WorkCost()
-      (cost.tokensRead, cost.tokensWritten) = (10, WorkCost.countRange.upperBound)
-      let id = InstructionID(1)
+      cost.tokensRead = 10
+      cost.tokensWritten = WorkCost.countRange.upperBound
       let jobs = [
-        job(1, .studentAnswer(id, iteration: 1)),
-        job(2, .judgement(id, iteration: 1, order: .teacherFirst, attempt: 1)),
-        job(3, .judgement(id, iteration: 1, order: .studentFirst, attempt: 1)),
+        job(1, JobArray.studentAnswers(iteration: 1)[1]),
+        job(2, JobArray.judgments(iteration: 1, order: .teacherFirst, attempt: 1)[1]),
+        job(3, JobArray.judgments(iteration: 1, order: .studentFirst, attempt: 1)[1]),
       ]
       let results = jobs.map { job in
         Change.accepted(
@@ -52,9 +53,9 @@ struct ReportCountingTests {
       }
       let steps = [1, 2, 2].map { Change.stepCost(TrainingID(iteration: 1), attempt: $0, cost) }
       try store.commit([.workerJoined(workerA, kernelSet: "x")], at: start)
-      try begin(.fineTuning(iteration: 1), after: 10)
+      try begin(.fineTuning(1), after: 10)
       try store.commit(steps + [.workerJoined(workerB, kernelSet: "x")], at: start + 25)
-      try begin(.assessing(iteration: 1), after: 30)
+      try begin(.assessing(1), after: 30)
       try store.commit([.jobsCreated(jobs)] + results + results)
       try store.commit([.workerLeft(workerA, reason: "lost")], at: start + 40)
       let costs = try #require(try store.report(run: "", now: start + 100).costs)
@@ -62,6 +63,7 @@ struct ReportCountingTests {
       #expect(costs.map(\.workerSeconds) == [20 + 5, 10 + 70])
       let read = costs.map { $0.models.mapValues(\.tokensRead) }
       #expect(read == [["student": 20], ["student": 10, "judge": 20]])
+      #expect(try store.cost(of: jobs[1].label.array).tokensRead == 10)
       #expect(costs[1].models["judge"]?.tokensWritten == WorkCost.countRange.upperBound)
     }
   }
@@ -69,7 +71,7 @@ struct ReportCountingTests {
   @Test("count jobs by outcome, attempts, duplicates and workers")
   func jobs() throws {
     try withStore { store in
-      let jobs = (1...6).map { job(Int64($0), .teacherAnswer(InstructionID(Int64($0)))) }
+      let jobs = (1...6).map { job($0) }
       let start = Date(timeIntervalSince1970: 1_700_000_000)
       try store.commit([.jobsCreated(jobs)], at: start)
       try store.commit(
@@ -104,7 +106,7 @@ struct ReportCountingTests {
       #expect(facts.workers?.map(\.joined) == [start, start])
       #expect(facts.workers?.map(\.left) == [start + 60, nil])
       // In a finished run, a job that never ended counts as lost.
-      try store.commit([.phase(.finished)])
+      try store.commit([.phase(.finished, firstJob: JobID(7))])
       facts = try store.report(run: "", sets: ["shapes"])
       #expect(facts.jobs?.lost == 1)
     }
@@ -132,24 +134,28 @@ struct ReportCountingTests {
       let score = EvaluationScore(
         subject: "student", set: 0, iteration: 1, items: 4, correct: 3,
         categories: [CategoryScore(name: "a", items: 4, correct: 3)])
-      try store.commit([
-        .phase(.augmenting(iteration: 1)),
-        .instructionsAdded((1...4).map(instruction), iteration: 1),
-        .instructionsAdded([instruction(5)], iteration: 2),
-        .assessed(InstructionID(1), iteration: 1, judged((9, 3), (8, 4), true)),
-        .assessed(InstructionID(2), iteration: 1, judged((9, 3), (4, 8), true)),
-        .assessed(InstructionID(3), iteration: 1, judged((5, 5), (7, 7), false)),
-        .assessed(InstructionID(4), iteration: 1, .unjudged(lastText: "I cannot say")),
-        .jobsCreated([
-          job(1, .newInstruction(from: InstructionID(1), iteration: 1)),
-          job(2, .newInstruction(from: InstructionID(2), iteration: 1)),
-          job(3, .newInstruction(from: InstructionID(3), iteration: 1)),
-        ]),
-        .proposed(from: InstructionID(1), iteration: 1, .admitted(InstructionID(5))),
-        .proposed(from: InstructionID(2), iteration: 1, .rejected(.empty)),
-        .proposed(
+      let records: [Record] = [
+        .instructions((1...4).map(instruction), iteration: 1),
+        .instructions([instruction(5)], iteration: 2),
+        .assessment(of: InstructionID(1), iteration: 1, judged((9, 3), (8, 4), true)),
+        .assessment(of: InstructionID(2), iteration: 1, judged((9, 3), (4, 8), true)),
+        .assessment(of: InstructionID(3), iteration: 1, judged((5, 5), (7, 7), false)),
+        .assessment(of: InstructionID(4), iteration: 1, .unjudged(lastText: "I cannot say")),
+        .proposal(from: InstructionID(1), iteration: 1, .admitted(InstructionID(5))),
+        .proposal(from: InstructionID(2), iteration: 1, .rejected(.empty)),
+        .proposal(
           from: InstructionID(3), iteration: 1,
           .rejected(.tooSimilar(to: InstructionID(1), rougeL: 0.8))),
+        .score(score),
+      ]
+      try store.write(records, knownRetractions: 0)
+      try store.commit([
+        .phase(.augmenting(1), firstJob: JobID(1)),
+        .jobsCreated([
+          job(1, JobArray.newInstructions(iteration: 1)[1]),
+          job(2, JobArray.newInstructions(iteration: 1)[2]),
+          job(3, JobArray.newInstructions(iteration: 1)[3]),
+        ]),
         .trainingPlanned(
           TrainingPlan(
             training: training, model: Digest(hashing: [3]), dataset: Digest(hashing: [4]),
@@ -158,7 +164,6 @@ struct ReportCountingTests {
         .stepCommitted(training, step: 0, totals(2, attempt: 1)),
         .stepCommitted(training, step: 1, totals(1.5, attempt: 2)),
         .stepCommitted(training, step: 2, totals(1, attempt: 3)), .trainingFinished(export),
-        .evaluated(score),
       ])
       // The instruction that a rejected one resembles was not written from its source.
       #expect(try store.examples(.init(iteration: 1)).examples.map(\.writtenIds) == [[5], [], []])
@@ -202,7 +207,23 @@ struct ReportCountingTests {
       }
       try store.commit([], history: Array(events[..<3]))
       try store.commit([], history: Array(events[3...]))
-      #expect(try store.events() == events)
+      #expect(try store.events(ofKind: "phase") == events)
+    }
+  }
+
+  @Test("include the events that follow very many others")
+  func longHistory() throws {
+    try withStore { store in
+      try store.write { db in
+        try db.run(
+          """
+          WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100000)
+          INSERT INTO events SELECT i, 0, ?, '', '' FROM n
+          """, [HistoryEvent.quarantine])
+      }
+      let faulty = HistoryEvent(kind: HistoryEvent.faultyWorker, subject: "a", words: "differs")
+      try store.commit([], history: [faulty])
+      #expect(try store.report(run: "run").faultyWorkers?.map(\.name) == ["a"])
     }
   }
 }
@@ -216,9 +237,8 @@ struct ResultTests {
       try? FileManager.default.removeItem(atPath: old)
       try? FileManager.default.removeItem(atPath: new)
     }
-    let (a, b) = (
-      job(1, .teacherAnswer(InstructionID(1))), job(2, .teacherAnswer(InstructionID(2)))
-    )
+    let a = job(1)
+    let b = job(2)
     let first = try RunStore(folder: old)
     try first.commit([.jobsCreated([a, b])])
     try first.commit(done(a))
@@ -232,7 +252,7 @@ struct ResultTests {
     #expect(try second.ledger.results(for: [a.address])[a.address] == answer(a))
     try second.commit([.jobsCreated([a]), .reused(a.id, address: a.address)])
     #expect(try second.restore().jobs.isEmpty)
-    #expect(try second.restore().ended.map(\.text) == [answer(a).text])
+    #expect(try second.result(of: a.label) == answer(a))
     #expect(try second.acceptedResult(of: a.id)?.result == answer(a))
     #expect(try second.acceptedResult(of: a.id)?.attempt == 0)
     first.close()
@@ -261,7 +281,7 @@ struct ResultTests {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let store = try RunStore(folder: folder)
-    let job = job(1, .teacherAnswer(InstructionID(1)))
+    let job = job(1)
     #expect(throws: StoreError.missingResult(job.id, address: job.address)) {
       try store.commit([.jobsCreated([job]), .reused(job.id, address: job.address)])
     }
@@ -275,9 +295,10 @@ struct ResultTests {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let store = try RunStore(folder: folder)
-    let a = job(1, .teacherAnswer(InstructionID(1)))
+    let a = job(1)
     var b = a
     b.id = JobID(2)
+    b.label.index = 2
     var other = answer(b)
     other.text = "another"
     try store.commit([.jobsCreated([a, b])] + done(a))
@@ -292,7 +313,7 @@ struct ResultTests {
         address: a.address, attempt: 1, givenTo: [worker.name], result: answer(a))
       #expect(try store.acceptedResult(of: job.id) == accepted)
     }
-    #expect(try store.restore().ended.map(\.text) == [answer(a).text, answer(a).text])
+    #expect(try store.results(of: a.label.array) == [1: answer(a), 2: answer(a)])
     #expect(try store.acceptedResult(of: JobID(3)) == nil)
     store.close()
   }

@@ -1,10 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
-import Store
+import ComdBlobStore
+import ComdStore
+import TestSupport
 import Testing
-
-func newFolder() -> String { NSTemporaryDirectory() + "comd-store-" + UUID().uuidString }
 
 @Suite("A restored run")
 struct RestoreTests {
@@ -50,61 +49,20 @@ struct RestoreTests {
     second.close()
   }
 
-  @Test("keeps the teacher's answers and the unfinished jobs of a completed iteration")
-  func pastIterations() throws {
-    let folder = newFolder()
-    defer { try? FileManager.default.removeItem(atPath: folder) }
-    let store = try RunStore(folder: folder)
-    let jobs = [
-      job(1, .teacherAnswer(InstructionID(1))),
-      job(2, .studentAnswer(InstructionID(1), iteration: 1)),
-      job(3, .studentAnswer(InstructionID(2), iteration: 1)),
-      job(4, .studentAnswer(InstructionID(1), iteration: 2)),
-    ]
-    try store.commit([.jobsCreated(jobs)])
-    for job in jobs where job.id != JobID(3) { try store.commit(done(job)) }
-    try store.commit([.phase(.answering(iteration: 2))])
+  @Test("has the jobs of its phase that have no result, and counts those that have one")
+  func earlierPhases() throws {
+    let folder = try TemporaryFolder()
+    let store = try RunStore(folder: folder.path)
+    let jobs = (1...6).map { job($0) }
+    try store.commit([.jobsCreated(Array(jobs[..<2])), .quarantined(jobs[1].id)] + done(jobs[0]))
+    try store.commit([.phase(RunPhase("second"), firstJob: jobs[2].id)])
+    try store.commit([.jobsCreated(Array(jobs[2...]))] + done(jobs[2]))
+    try store.commit([.quarantined(jobs[3].id), .discarded(jobs[5].id)])
     let restored = try store.restore()
-    #expect(restored.jobs.map(\.job.id) == [JobID(3)])
-    #expect(restored.ended.map(\.id) == [JobID(1), JobID(4)])
-    #expect(restored.jobsCreated == 4)
-    store.close()
-  }
-
-  @Test("returns exactly the answers for a tuning pool or an evaluation set")
-  func answers() throws {
-    let folder = newFolder()
-    defer { try? FileManager.default.removeItem(atPath: folder) }
-    let store = try RunStore(folder: folder)
-    func instruction(_ number: Int64) -> Instruction {
-      Instruction(
-        id: InstructionID(number), images: [], text: "question \(number)", type: .conversation,
-        lineage: .imported(record: "r", turn: 0))
-    }
-    func item(_ number: Int, _ subject: EvaluationSubject, iteration: Int) -> JobKind {
-      .evaluation(subject, set: 1, item: number, iteration: iteration)
-    }
-    let jobs = [
-      job(1, .teacherAnswer(InstructionID(1))), job(2, .teacherAnswer(InstructionID(2))),
-      job(3, .teacherAnswer(InstructionID(3))),
-      job(4, .studentAnswer(InstructionID(1), iteration: 1)),
-      job(5, item(0, .student, iteration: 1)), job(6, item(4, .student, iteration: 1)),
-      job(7, item(1, .studentBlind, iteration: 1)), job(8, item(2, .student, iteration: 2)),
-      job(9, item(3, .student, iteration: 1)),
-    ]
-    try store.commit([
-      .instructionsAdded([instruction(1), instruction(2)], iteration: 1),
-      .instructionsAdded([instruction(3)], iteration: 2), .jobsCreated(jobs),
-    ])
-    for job in jobs where job.id != JobID(2) && job.id != JobID(9) { try store.commit(done(job)) }
-    let first = try store.tuningPool(iteration: 1)
-    #expect(
-      first.map(\.instruction) == [instruction(1)]
-        && first.map(\.reply.text) == [answer(jobs[0]).text])
-    #expect(try store.tuningPool(iteration: 2).map(\.reply.text) == [answer(jobs[2]).text])
-    let known = try store.results(of: .student, set: 1, iteration: 1).mapValues(\.text)
-    #expect(known == [0: answer(jobs[4]).text, 4: answer(jobs[5]).text])
-    #expect(try store.results(of: .student, set: 0, iteration: 1).isEmpty)
+    #expect(restored.jobs.map(\.job) == [jobs[3], jobs[4]])
+    #expect(restored.jobs.map(\.state) == [.quarantined, .open])
+    #expect(restored.jobsDone == 1)
+    #expect(restored.jobsCreated == 6)
     store.close()
   }
 
@@ -116,31 +74,4 @@ struct RestoreTests {
     #expect(try store.restore() == RestoredRun())
     store.close()
   }
-}
-
-func job(_ number: Int64, _ purpose: JobKind) -> Job {
-  let request = GenerationRequest(
-    model: Digest(hashing: [1]), prompt: Prompt([.text("question \(number)")]),
-    sampling: Sampling(temperature: 0, maxTokens: 8, seed: 1))
-  return Job(
-    id: JobID(number), purpose: purpose, address: Digest(of: request), request: .generation(request)
-  )
-}
-
-let workerA = WorkerID(name: "a", incarnation: 1)
-let workerB = WorkerID(name: "b", incarnation: .max)
-
-func answer(_ job: Job) -> GenerationResult {
-  GenerationResult(
-    text: "answer to \(job.id)", tokens: [1, -2, .max], stop: .stopToken, promptTokens: 3)
-}
-
-/// The changes for leasing the job to worker a and accepting its result.
-func done(_ job: Job) -> [Change] {
-  [
-    .leased(job.id, attempt: 1, to: workerA),
-    .accepted(
-      JobReport(job: job.id, attempt: 1, address: job.address, outcome: .success(answer(job))),
-      from: workerA),
-  ]
 }

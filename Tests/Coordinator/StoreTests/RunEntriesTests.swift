@@ -1,10 +1,10 @@
-import BlobStore
-import Domain
+import ComdBlobStore
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("Someone else's run folder", .timeLimit(.minutes(1)))
 struct RunEntriesTests {

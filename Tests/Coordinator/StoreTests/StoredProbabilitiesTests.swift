@@ -1,8 +1,9 @@
-import Domain
+import ComdDistillation
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import Store
+@testable import ComdStore
 
 @Suite("The probabilities of a stored result")
 struct StoredProbabilitiesTests {
@@ -15,19 +16,19 @@ struct StoredProbabilitiesTests {
   private func filled(_ folder: String) throws -> (store: RunStore, address: Digest) {
     let store = try RunStore(folder: folder)
     let jobs = [
-      job(1, .teacherAnswer(id)), job(2, .studentAnswer(id, iteration: 1)),
-      job(3, .judgement(id, iteration: 1, order: .studentFirst, attempt: 1)),
+      job(1, JobArray.teacherAnswers[1]), job(2, JobArray.studentAnswers(iteration: 1)[1]),
+      job(3, JobArray.judgments(iteration: 1, order: .studentFirst, attempt: 1)[1]),
     ]
     let instruction = Instruction(
       id: id, images: [], text: "what?", type: .conversation,
       lineage: .imported(record: "r", turn: 0))
     let pair = ScorePair(teacher: 7, student: 2)
-    try store.commit([
-      .instructionsAdded([instruction], iteration: 1), .jobsCreated(jobs),
-      .assessed(
-        id, iteration: 1,
-        .judged(teacherFirst: pair, studentFirst: pair, difficulty: 1, difficult: true)),
-    ])
+    let judged = Assessment.judged(
+      teacherFirst: pair, studentFirst: pair, difficulty: 1, difficult: true)
+    try store.write(
+      [.instructions([instruction], iteration: 1), .assessment(of: id, iteration: 1, judged)],
+      knownRetractions: 0)
+    try store.commit([.jobsCreated(jobs)])
     for job in jobs {
       let report = JobReport(
         job: job.id, attempt: 1, address: job.address, outcome: .success(result))
@@ -36,13 +37,13 @@ struct StoredProbabilitiesTests {
     return (store, jobs[0].address)
   }
 
-  @Test("are returned with answers and histories, restored as scores, and reused by other runs")
+  @Test("are returned with answers and histories, and reused by other runs")
   func read() throws {
     let folder = try TemporaryFolder()
     let (store, address) = try filled(folder.path("first"))
     #expect(try store.acceptedResult(of: JobID(1))?.result == result)
-    #expect(try store.tuningPool(iteration: 1).map(\.reply) == [result])
-    #expect(try store.restore().ended.map(\.scores) == [nil, nil, result.scores])
+    #expect(try store.results(of: .teacherAnswers) == [1: result])
+    #expect(try store.jobs(labeled: [JobArray.teacherAnswers[1]]).first??.state == .done(result))
     let story = try #require(try store.story(of: 1))
     #expect(story.teacherLogprobs == result.logprobs)
     #expect(story.iterations.map(\.studentLogprobs) == [result.logprobs])

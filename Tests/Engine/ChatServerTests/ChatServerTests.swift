@@ -1,18 +1,18 @@
-import ChatTemplates
+import ComdChatTemplates
 import ClusterFixtures
-import Domain
-import Endpoints
-import Formats
+import ComdDomain
+import ComdEndpoints
+import ComdFormats
 import Foundation
-import Inference
-import Kernels
+import ComdInference
+import ComdKernels
 import ModelTools
-import PromptEncoding
+import ComdPromptEncoding
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
-@testable import ChatServer
+@testable import ComdChatServer
 
 @Suite("A chat server", .timeLimit(.minutes(5)))
 struct ChatServerTests {

@@ -1,12 +1,12 @@
 import Dispatch
-import Formats
+import ComdFormats
 import Foundation
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
-@testable import ChatServer
-@testable import Inference
+@testable import ComdChatServer
+@testable import ComdInference
 
 @Suite("A member of a chat request")
 struct RequestMemberTests {

@@ -1,5 +1,5 @@
-@testable import ChatTemplates
-import Domain
+@testable import ComdChatTemplates
+import ComdDomain
 import TestSupport
 import Testing
 

@@ -1,5 +1,5 @@
 import Foundation
-import ChatTemplates
+import ComdChatTemplates
 import TestSupport
 import Testing
 

@@ -1,10 +1,10 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 private func question(_ text: String = "how many?", form: ReplyForm = .text) -> GenerationRequest {
   GenerationRequest(

@@ -1,10 +1,10 @@
-@testable import HTTPClient
-import Domain
+@testable import ComdHTTPClient
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 private func asked(_ form: ReplyForm, temperature: Double = 1) -> GenerationRequest {
   GenerationRequest(

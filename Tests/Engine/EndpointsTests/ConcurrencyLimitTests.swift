@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 /// A server in simulated time with limited capacity: excess requests are queued or rejected.
 private struct SimulatedServer {

@@ -1,7 +1,7 @@
-@testable import HTTPClient
+@testable import ComdHTTPClient
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("An HTTP client")
 struct HTTPClientTests {

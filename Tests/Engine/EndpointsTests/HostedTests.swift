@@ -1,10 +1,10 @@
-import Domain
+import ComdDomain
 import Foundation
-import HTTPClient
+import ComdHTTPClient
 import TestSupport
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("A hosted model", .timeLimit(.minutes(5)))
 struct HostedTests {
@@ -206,14 +206,14 @@ struct HostedTests {
     #expect(try await texts(asked, count: 1) == ["again"])
   }
 
-  @Test("may reject many images in a row, but not its probes as well", arguments: [true, false])
-  func rejections(answersProbes: Bool) async throws {
+  @Test("may reject many images in a row, but not its checks as well", arguments: [true, false])
+  func rejections(answersChecks: Bool) async throws {
     let server = try ScriptedServer { _, body in
-      answersProbes && body.contains("Hello") ? .json(completion("Hi")) : .json("{}", status: 400)
+      answersChecks && body.contains("Hello") ? .json(completion("Hi")) : .json("{}", status: 400)
     }
     defer { server.close() }
     let found = try? await texts(client(server, hasAnswered: true), count: 50)
-    #expect(found?.count == (answersProbes ? 50 : nil))
+    #expect(found?.count == (answersChecks ? 50 : nil))
   }
 
   @Test(

@@ -1,10 +1,10 @@
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("An image for an endpoint")
 struct ImageURLsTests {

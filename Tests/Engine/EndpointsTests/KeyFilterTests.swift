@@ -1,8 +1,8 @@
-@testable import HTTPClient
+@testable import ComdHTTPClient
 import Foundation
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("An API key in a server's response")
 struct KeyFilterTests {

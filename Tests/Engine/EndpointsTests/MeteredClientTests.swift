@@ -1,7 +1,7 @@
-import Domain
-import Endpoints
+import ComdDomain
+import ComdEndpoints
 import Foundation
-import Locks
+import ComdLocks
 import TestSupport
 import Testing
 

@@ -1,34 +1,37 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("The request timeout")
 struct RequestPatienceTests {
   @Test("adapts to the latency of other requests, and is long until one is measured")
   func others() {
     var patience = RequestPatience()
-    #expect(patience.second == nil && patience.last(maxTokens: 24) == nil)
+    #expect(patience.hedgeDelay == nil && patience.timeout(maxTokens: 24) == nil)
     patience.answered(after: .milliseconds(10))
-    #expect(patience.second == .seconds(5) && patience.last(maxTokens: 24) == .milliseconds(34_800))
+    #expect(
+      patience.hedgeDelay == .seconds(5) && patience.timeout(maxTokens: 24) == .milliseconds(34_800)
+    )
     patience.answered(after: .seconds(120))
     patience.answered(after: .seconds(1))
-    #expect(patience.second == .seconds(480) && patience.last(maxTokens: 24) == .seconds(2400))
+    #expect(
+      patience.hedgeDelay == .seconds(480) && patience.timeout(maxTokens: 24) == .seconds(2400))
   }
 
   @Test("is minutes, and not an hour, for a request that has no others to be compared with")
   func alone() {
     var patience = RequestPatience()
-    #expect(patience.alone(maxTokens: 24) == .seconds(624))
+    #expect(patience.timeoutAlone(maxTokens: 24) == .seconds(624))
     patience.answered(after: .seconds(1))
-    #expect(patience.alone(maxTokens: 24) == .seconds(120))
+    #expect(patience.timeoutAlone(maxTokens: 24) == .seconds(120))
     patience.answered(after: .seconds(60))
-    #expect(patience.alone(maxTokens: 24) == .seconds(2_400))
+    #expect(patience.timeoutAlone(maxTokens: 24) == .seconds(2_400))
   }
 
   @Test("allows a slow model one second per token")
   func slow() {
-    #expect(RequestPatience.most(maxTokens: 32_000) >= .seconds(32_000))
+    #expect(RequestPatience.hardTimeout(maxTokens: 32_000) >= .seconds(32_000))
   }
 
   @Test("expires after ten minutes of rejections, but not because of a long Retry-After")
@@ -48,10 +51,10 @@ struct RequestPatienceTests {
     for number in 1...6 {
       own.add("500", outages: 0)
       shared.add("cut", outages: number - 1)
-      #expect((own.verdict(outages: 0) != nil) == (number >= 3))
-      #expect((shared.verdict(outages: number) != nil) == (number == 6))
+      #expect((own.reasonToGiveUp(outages: 0) != nil) == (number >= 3))
+      #expect((shared.reasonToGiveUp(outages: number) != nil) == (number == 6))
     }
     var fresh = RequestFailures()
-    #expect(fresh.verdict(outages: 9) == nil)
+    #expect(fresh.reasonToGiveUp(outages: 9) == nil)
   }
 }

@@ -1,7 +1,7 @@
-import Domain
-import Endpoints
-import Formats
-import Locks
+import ComdDomain
+import ComdEndpoints
+import ComdFormats
+import ComdLocks
 
 let pixel = Image(width: 1, height: 1, pixels: [1, 2, 3]).png()
 

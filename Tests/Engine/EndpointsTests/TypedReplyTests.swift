@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Endpoints
+@testable import ComdEndpoints
 
 @Suite("A task at an endpoint", .timeLimit(.minutes(5)))
 struct TypedReplyTests {

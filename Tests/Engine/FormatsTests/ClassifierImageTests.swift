@@ -1,5 +1,5 @@
-import Formats
-import ModelTypes
+import ComdFormats
+import ComdModelTypes
 import Testing
 
 @Suite("A classifier's image")

@@ -1,8 +1,8 @@
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("A config.json")
 struct ConfigTests {

@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 /// Pixels that no format compresses.
 private func noise(width: Int, height: Int) -> Image {

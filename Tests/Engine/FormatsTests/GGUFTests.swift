@@ -1,9 +1,9 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("A GGUF file")
 struct GGUFTests {

@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 private func levels(_ image: Image) -> [Float] { image.pixels.map { Float($0) } }
 

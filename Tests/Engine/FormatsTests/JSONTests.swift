@@ -1,7 +1,7 @@
-import JSON
+import ComdJSON
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("A JSON document")
 struct JSONTests {

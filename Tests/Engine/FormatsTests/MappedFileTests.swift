@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("A mapped file")
 struct MappedFileTests {

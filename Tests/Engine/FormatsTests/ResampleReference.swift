@@ -1,4 +1,4 @@
-@testable import Formats
+@testable import ComdFormats
 
 /// Reference implementations of the resampling kernels.
 extension Image {

@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 import Foundation
 import TestSupport
 

@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 /// A text with its output from the `tokenizers` package.
 private struct Golden: Decodable {

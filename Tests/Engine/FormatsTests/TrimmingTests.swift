@@ -1,7 +1,7 @@
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("Trimming an image")
 struct TrimmingTests {

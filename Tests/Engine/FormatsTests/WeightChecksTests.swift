@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Formats
+@testable import ComdFormats
 
 @Suite("The check of a model's weights")
 struct WeightChecksTests {

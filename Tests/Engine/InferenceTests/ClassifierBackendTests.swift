@@ -1,11 +1,11 @@
-import BlobStore
-import Domain
-import Formats
-import Inference
-import Kernels
+import ComdBlobStore
+import ComdDomain
+import ComdFormats
+import ComdInference
+import ComdKernels
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A classifier's backend", .timeLimit(.minutes(1)))
 struct ClassifierBackendTests {

@@ -1,13 +1,13 @@
-import BlobStore
+import ComdBlobStore
 import ClusterFixtures
-import Domain
+import ComdDomain
 import Foundation
-import Inference
-import Kernels
-import Locks
+import ComdInference
+import ComdKernels
+import ComdLocks
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A model in this process", .timeLimit(.minutes(5)))
 final class LocalBackendTests: Sendable {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Inference
+@testable import ComdInference
 
 @Suite("The pause in prefill")
 struct PrefillPacingTests {

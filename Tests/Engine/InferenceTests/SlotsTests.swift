@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Inference
+@testable import ComdInference
 
 @Suite("A slot for an image")
 struct SlotsTests {

@@ -1,5 +1,5 @@
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 import TestSupport
 import Testing
 

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Kernels
+@testable import ComdKernels
 
 @Suite("A checksum")
 struct ChecksumTests {

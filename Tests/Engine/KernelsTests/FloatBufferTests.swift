@@ -1,5 +1,5 @@
 import Foundation
-import Kernels
+import ComdKernels
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 import Testing
 
 @Suite("A packed matrix")

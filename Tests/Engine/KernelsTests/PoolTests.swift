@@ -1,6 +1,6 @@
 import Foundation
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 import Testing
 
 @Suite("Kernel threads")

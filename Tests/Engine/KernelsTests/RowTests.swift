@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// A small deterministic generator of test values.
 struct Values {

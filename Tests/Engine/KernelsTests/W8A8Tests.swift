@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 import Testing
 
 /// ‖found − exact‖ / ‖exact‖.

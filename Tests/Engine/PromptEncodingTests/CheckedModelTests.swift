@@ -1,12 +1,12 @@
 import ClusterFixtures
-import ChatTemplates
-import Domain
+import ComdChatTemplates
+import ComdDomain
 import Foundation
-import BlobStore
-import PromptEncoding
-import Locks
+import ComdBlobStore
+import ComdPromptEncoding
+import ComdLocks
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A model before a run")
 struct CheckedModelTests {

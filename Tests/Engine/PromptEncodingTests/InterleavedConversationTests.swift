@@ -1,12 +1,12 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import PromptEncoding
+import ComdPromptEncoding
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("Interleaved multi-turn conversations")
 struct InterleavedConversationTests {
@@ -64,9 +64,10 @@ struct InterleavedConversationTests {
 
   /// Token ids with the images expanded, and the loss mask.
   private func encode(_ sample: TrainingSample, _ model: Model) throws -> ([Int32], [Int]) {
-    let (segments, _, images) = try PromptEncoder(model).read(sample)
+    let encoded = try PromptEncoder(model).read(sample)
+    let images = encoded.images
     var (ids, mask): ([Int32], [Int]) = ([], [])
-    for segment in segments {
+    for segment in encoded.prefix {
       switch segment.segment {
       case .token(let token): ids.append(token)
       case .image(let index):

@@ -1,14 +1,14 @@
-import ChatTemplates
-import Domain
-import Formats
+import ComdChatTemplates
+import ComdDomain
+import ComdFormats
 import Foundation
-import BlobStore
-import ChatTemplates
-import PromptEncoding
+import ComdBlobStore
+import ComdChatTemplates
+import ComdPromptEncoding
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A model's own chat template and processor")
 struct OwnTemplateTests {

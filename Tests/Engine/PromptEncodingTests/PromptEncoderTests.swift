@@ -1,9 +1,9 @@
 import ClusterFixtures
-import Domain
-import BlobStore
-import PromptEncoding
+import ComdDomain
+import ComdBlobStore
+import ComdPromptEncoding
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A model's encoded input")
 struct PromptEncoderTests {

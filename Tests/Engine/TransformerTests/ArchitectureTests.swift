@@ -1,11 +1,11 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A model with tiles, merged patches or M-RoPE")
 struct ArchitectureTests {

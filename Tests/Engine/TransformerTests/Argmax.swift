@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// The index of the largest value: the first of equal ones, 0 if all are NaN.
 func argmax(_ row: FloatBuffer) -> Int32 {

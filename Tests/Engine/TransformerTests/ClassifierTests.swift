@@ -1,10 +1,10 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 /// The golden values are from `make_classifiers.py`.
 @Suite("A classifier")

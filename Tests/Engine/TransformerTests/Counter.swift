@@ -1,4 +1,4 @@
-import Locks
+import ComdLocks
 
 /// Counts calls from any thread.
 final class Counter: Sendable {

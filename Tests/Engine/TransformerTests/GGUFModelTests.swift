@@ -1,10 +1,10 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A model in a GGUF file")
 struct GGUFModelTests {

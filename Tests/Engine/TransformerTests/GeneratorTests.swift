@@ -1,10 +1,10 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A generator")
 struct GeneratorTests {
@@ -103,9 +103,9 @@ struct GeneratorTests {
         generator.cancel(id)
         if answers[id] == nil { gone.insert(id) }
       }
-      for (id, result, _) in generator.step() {
-        #expect(!gone.contains(id) && answers[id] == nil)
-        answers[id] = try result.get()
+      for ended in generator.step() {
+        #expect(!gone.contains(ended.id) && answers[ended.id] == nil)
+        answers[ended.id] = try ended.result.get()
       }
     }
     for (id, answer) in answers { #expect(answer == alone[id], "request \(id)") }
@@ -294,7 +294,7 @@ struct GeneratorTests {
         try generator.admit(request, id: 72)
         waiting = nil
       }
-      for (id, result, _) in generator.step() { answers[id] = try result.get() }
+      for ended in generator.step() { answers[ended.id] = try ended.result.get() }
     }
     #expect([70, 71, 72].map { answers[$0] } == alone)
   }

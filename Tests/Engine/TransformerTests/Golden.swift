@@ -1,10 +1,10 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
-import Transformer
+import ComdTransformer
 
 /// The folder of the golden files and of the script that generated them.
 let fixtures = fixture("Transformer")

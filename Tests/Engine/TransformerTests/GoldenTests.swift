@@ -1,9 +1,9 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A small random model, compared with transformers")
 struct GoldenTests {

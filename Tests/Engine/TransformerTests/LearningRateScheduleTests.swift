@@ -1,5 +1,5 @@
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("The learning rate")
 struct LearningRateScheduleTests {

@@ -1,11 +1,11 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 /// `log softmax(logits)[token]`, by its definition.
 private func logprob(of token: Int32, in logits: ArraySlice<Float>) -> Double {

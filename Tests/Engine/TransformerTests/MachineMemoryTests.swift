@@ -1,7 +1,7 @@
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("The memory that is left in a cgroup")
 struct MachineMemoryTests {

@@ -1,12 +1,12 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 /// The adapters and their logits come from `make_peft.py`.
 @Suite("A PEFT adapter")

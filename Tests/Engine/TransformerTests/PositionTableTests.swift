@@ -1,9 +1,9 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("The position table of a vision tower")
 struct PositionTableTests {

@@ -1,8 +1,8 @@
-import ModelTypes
-import Kernels
+import ComdModelTypes
+import ComdKernels
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A prefix cache")
 struct PrefixCacheTests {

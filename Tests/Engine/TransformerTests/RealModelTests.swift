@@ -1,12 +1,12 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 private let smollm2 = "SmolLM2-135M-Instruct.Q4_1.gguf"
 

@@ -1,8 +1,8 @@
 import Foundation
-import Kernels
+import ComdKernels
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("Token sampling")
 struct SamplerTests {

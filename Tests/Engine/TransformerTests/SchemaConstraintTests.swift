@@ -1,14 +1,14 @@
 import Foundation
-import JSON
-import Kernels
+import ComdJSON
+import ComdKernels
 import ModelTools
-import ModelTypes
-import Schemas
+import ComdModelTypes
+import ComdSchemas
 import TestSupport
 import Testing
 
-@testable import Formats
-@testable import Transformer
+@testable import ComdFormats
+@testable import ComdTransformer
 
 @Suite("Decoding with a JSON schema")
 struct SchemaConstraintTests {

@@ -1,7 +1,7 @@
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A generator's scheduler")
 struct StepSchedulerTests {

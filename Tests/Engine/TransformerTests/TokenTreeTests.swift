@@ -1,11 +1,11 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("The tree of allowed replies")
 struct TokenTreeTests {
@@ -71,8 +71,8 @@ struct TokenTreeTests {
     let tree = try #require(TokenTree([[5, 8], [5, 9], [6, 8], [6, 9]]))
     let root = [log(0.9999), log(0.0001)]
     #expect(tree.chance(of: 1, [:], 1) == nil)
-    #expect(abs((tree.chance(of: 1, [0: root], 1) ?? 0) - 0.9999) < 1e-12)
-    let rare = try #require(tree.chance(of: 2, [0: root, 1: root], 1))
+    #expect(abs((tree.chance(of: 1, [0: .computed(root)], 1) ?? 0) - 0.9999) < 1e-12)
+    let rare = try #require(tree.chance(of: 2, [0: .computed(root), 1: .computed(root)], 1))
     #expect(rare < TokenTree.chanceMin)
     let probabilities = tree.probabilities([root, [log(0.5), log(0.5)], nil])
     #expect(abs(probabilities[2] - 0.00005) < 1e-12)

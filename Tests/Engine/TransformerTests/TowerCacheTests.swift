@@ -1,12 +1,12 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
-import ModelTypes
-import Locks
+import ComdModelTypes
+import ComdLocks
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 private final class MemoryCache: TowerCache {
   private let outputs = Mutex<[String: [PixelValues: [Float]]]>([:])

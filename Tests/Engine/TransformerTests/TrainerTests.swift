@@ -1,10 +1,10 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 import ModelTools
 import TestSupport
 import Testing
 
-@testable import Transformer
+@testable import ComdTransformer
 
 @Suite("A trainer")
 struct TrainerTests {

@@ -1,8 +1,8 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
-@testable import Transformer
+@testable import ComdTransformer
 
 /// A vision encoder on its own: pixels in, a feature for each patch out. Use an instance from one
 /// thread only.

@@ -1,11 +1,11 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("A vision encoder without a decoder")
 struct VisionEncoderTests {

@@ -1,5 +1,5 @@
-import Domain
-import Datasets
+import ComdDomain
+import ComdDatasets
 import Foundation
 import TestSupport
 import Testing

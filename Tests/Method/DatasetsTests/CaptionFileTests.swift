@@ -1,4 +1,4 @@
-import Datasets
+import ComdDatasets
 import Foundation
 import TestSupport
 import Testing

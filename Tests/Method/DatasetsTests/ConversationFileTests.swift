@@ -1,5 +1,5 @@
-import Datasets
-import Domain
+import ComdDatasets
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing

@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
 import TestSupport
 import Testing
 
-@testable import Datasets
+@testable import ComdDatasets
 
 @Suite("An evaluation set")
 struct EvaluationSetTests {

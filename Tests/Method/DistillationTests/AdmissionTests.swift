@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("The admission of new instructions")

@@ -1,6 +1,6 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("The first instructions")
@@ -52,7 +52,8 @@ struct BootstrappingTests {
     var seeds: Set<UInt64> = []
     for run: UInt64 in 1...3 {
       let plan = BootstrapPlan(images: (1...4).map(imageDigest), perImage: 5)
-      seeds.formUnion(plan.jobs.map(Seeds(run: run).sampling))
+      seeds.formUnion(
+        plan.items.map { Seeds(run: run).firstInstruction(about: $0.image, turn: $0.turn) })
     }
     #expect(seeds.count == 3 * 4 * 5)
   }

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Distillation
+@testable import ComdDistillation
 
 @Suite("The caption filter")
 struct CaptionFilterTests {

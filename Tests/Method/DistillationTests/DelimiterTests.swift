@@ -1,8 +1,8 @@
-import ChatTemplates
-import Domain
+import ComdChatTemplates
+import ComdDomain
 import Testing
 
-@testable import Distillation
+@testable import ComdDistillation
 
 @Suite("An answer in the judge's prompt")
 struct DelimiterTests {

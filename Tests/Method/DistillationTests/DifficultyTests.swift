@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("The difficulty of an instruction (eq. 6)")

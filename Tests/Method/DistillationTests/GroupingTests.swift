@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import TestSupport
 import Testing
 

@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("The two pools")
@@ -34,10 +34,20 @@ struct PoolsTests {
   func restored() {
     var pools = Pools(imported: imported)
     pools.refresh(with: [draft("four"), draft("five")])
-    #expect(
-      Pools(restoring: pools.cache, tuningIteration: [1, 1, 1, 2, 2], iteration: 2) == pools)
-    let before = Pools(restoring: pools.cache, tuningIteration: [1, 1, 1, 2, 2], iteration: 3)
-    #expect(before.tuning.isEmpty)
+    var restored = Pools()
+    restored.refresh(withNumbered: Array(pools.cache.prefix(3)))
+    #expect(restored == Pools(imported: imported))
+    restored.refresh(withNumbered: Array(pools.tuning))
+    #expect(restored == pools)
+    restored.refresh(withNumbered: [])
+    #expect(restored.tuning.isEmpty && restored.cache == pools.cache)
+  }
+
+  @Test(
+    "are continued only by the next ids, in order",
+    arguments: [([], true), ([4, 5], true), ([5], false), ([4, 6], false), ([3], false)])
+  func continued(ids: [Int64], isContinued: Bool) {
+    #expect(Pools(imported: imported).isContinued(by: ids.map { instruction($0) }) == isContinued)
   }
 
   @Test("look up an instruction by id, and return nil for an unknown id")

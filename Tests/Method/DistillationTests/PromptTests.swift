@@ -1,8 +1,8 @@
-@testable import ChatTemplates
-import Domain
+@testable import ComdChatTemplates
+import ComdDomain
 import Testing
 
-@testable import Distillation
+@testable import ComdDistillation
 
 @Suite("A prompt template")
 struct PromptTemplateTests {

@@ -1,4 +1,4 @@
-import Distillation
+import ComdDistillation
 import Foundation
 import TestSupport
 import Testing

@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 
 /// A distinct image digest for each number.
 func imageDigest(_ number: UInt64) -> Digest { Digest(words: (number, 0, 0, 0)) }

@@ -1,4 +1,4 @@
-import Distillation
+import ComdDistillation
 import Testing
 
 @Suite("A judge's prompt")

@@ -1,5 +1,5 @@
-import Distillation
-import Domain
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("The seeds of a run")
@@ -14,23 +14,20 @@ struct SeedsTests {
       for number in 1...200 {
         let id = InstructionID(Int64(number))
         drawn.append(seeds.placement(id, iteration: iteration))
-        drawn.append(seeds.sampling(for: .studentAnswer(id, iteration: iteration)))
-        drawn.append(seeds.sampling(for: .newInstruction(from: id, iteration: iteration)))
+        drawn.append(seeds.studentAnswer(to: id, iteration: iteration))
+        drawn.append(seeds.newInstruction(from: id, iteration: iteration))
         if iteration == 1 {
-          drawn.append(seeds.sampling(for: .teacherAnswer(id)))
+          drawn.append(seeds.teacherAnswer(to: id))
           drawn.append(seeds.captionInstruction(pair: number))
         }
         for order in PresentationOrder.allCases {
           for attempt in 1...3 {
             drawn.append(
-              seeds.sampling(
-                for: .judgement(id, iteration: iteration, order: order, attempt: attempt)))
+              seeds.judgment(of: id, iteration: iteration, order: order, attempt: attempt))
           }
         }
         for set in 0..<2 {
-          drawn.append(
-            seeds.sampling(
-              for: .evaluation(.student, set: set, item: number, iteration: iteration)))
+          drawn.append(seeds.evaluation(set: set, item: number, iteration: iteration))
         }
       }
     }
@@ -38,28 +35,44 @@ struct SeedsTests {
     #expect(Seeds(run: 2).captionSubset != seeds.captionSubset)
   }
 
-  @Test("are shared by all models on the same evaluation set")
-  func evaluation() {
-    let seeds = Seeds(run: 1)
-    let drawn = EvaluationSubject.allCases.map {
-      seeds.sampling(for: .evaluation($0, set: 0, item: 3, iteration: 1))
-    }
-    #expect(Set(drawn).count == 1)
-  }
-
-  @Test("follow the documented rule")
+  @Test("follow the documented rule, with labels that never change")
   func rule() {
-    var random = SeededRandom(seed: 5, "judgement, student first", 2)
-    random = SeededRandom(seed: random.next(), "item", 17)
-    random = SeededRandom(seed: random.next(), "attempt", 3)
-    let purpose = JobKind.judgement(
-      InstructionID(17), iteration: 2, order: .studentFirst, attempt: 3)
-    #expect(Seeds(run: 5).sampling(for: purpose) == random.next())
+    func draw(_ label: StaticString, iteration: UInt64, item: UInt64, attempt: UInt64) -> UInt64 {
+      var random = SeededRandom(seed: 5, label, iteration)
+      random = SeededRandom(seed: random.next(), "item", item)
+      random = SeededRandom(seed: random.next(), "attempt", attempt)
+      return random.next()
+    }
+    let seeds = Seeds(run: 5)
+    let id = InstructionID(17)
+    #expect(
+      seeds.firstInstruction(about: imageDigest(.max), turn: 3)
+        == draw("first instruction", iteration: 0, item: .max, attempt: 3))
+    #expect(
+      seeds.studentAnswer(to: id, iteration: 2)
+        == draw("student answer", iteration: 2, item: 17, attempt: 0))
+    #expect(
+      seeds.judgment(of: id, iteration: 2, order: .teacherFirst, attempt: 3)
+        == draw("judgement, teacher first", iteration: 2, item: 17, attempt: 3))
+    #expect(
+      seeds.judgment(of: id, iteration: 2, order: .studentFirst, attempt: 3)
+        == draw("judgement, student first", iteration: 2, item: 17, attempt: 3))
+    #expect(
+      seeds.newInstruction(from: id, iteration: 2)
+        == draw("new instruction", iteration: 2, item: 17, attempt: 0))
+    #expect(
+      seeds.evaluation(set: 3, item: 17, iteration: 2)
+        == draw("evaluation", iteration: 2, item: 3 << 40 + 17, attempt: 0))
+    // These are the two orders of the first pair, then those of the second, and so on.
+    let questions = JudgeTrial(.written).nextQuestions(pairs: 12)
+    #expect(
+      questions.map(seeds.judgeTrial)
+        == (0..<8).map { draw("judge check", iteration: 0, item: $0, attempt: 1) })
   }
 
   @Test("are stable across versions, so that cached results stay valid")
   func pinned() {
-    let seed = Seeds(run: 1).sampling(for: .teacherAnswer(InstructionID(1)))
+    let seed = Seeds(run: 1).teacherAnswer(to: InstructionID(1))
     #expect(seed == 4_232_732_196_353_555_883)
   }
 }

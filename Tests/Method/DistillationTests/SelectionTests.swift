@@ -1,6 +1,6 @@
-import ChatTemplates
-import Distillation
-import Domain
+import ComdChatTemplates
+import ComdDistillation
+import ComdDomain
 import Testing
 
 @Suite("Selection")
@@ -20,6 +20,19 @@ struct SelectionTests {
     let margins: [Int: Float] = [0: 1, 1: 1, 2: 1, 3: 0, 4: .infinity]
     let choices = (0..<40).map { SelectionRule.margin.select(2, margins: margins, seed: $0) }
     #expect(Set(choices) == [[0, 3], [1, 3], [2, 3]])
+  }
+
+  @Test("draws other candidates in each iteration, and keeps their order")
+  func candidates() {
+    var method = Method()
+    method.selection = .margin
+    method.candidatesPerAnswer = 3
+    let drawn = [1, 1, 2].map {
+      method.candidates(among: Array(100..<200), toSelect: 4, iteration: $0)
+    }
+    #expect(drawn.allSatisfy { Set($0).count == 12 && $0 == $0.sorted() && $0[0] >= 100 })
+    #expect(drawn[0] == drawn[1] && drawn[0] != drawn[2])
+    #expect(method.candidates(among: [7, 8], toSelect: 4, iteration: 1) == [7, 8])
   }
 
   @Test(

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Distillation
+@testable import ComdDistillation
 
 @Suite("The estimate of a run's time")
 struct TimeEstimateTests {

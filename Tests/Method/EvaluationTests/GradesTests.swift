@@ -1,6 +1,6 @@
-import Datasets
-import Distillation
-import Evaluation
+import ComdDatasets
+import ComdDistillation
+import ComdEvaluation
 import Testing
 
 @Suite("A reply to a benchmark question")

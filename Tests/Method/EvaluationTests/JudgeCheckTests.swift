@@ -1,7 +1,7 @@
-import Datasets
-import Distillation
-import Domain
-import Evaluation
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import ComdEvaluation
 import Testing
 
 @Suite("The check of a judge")

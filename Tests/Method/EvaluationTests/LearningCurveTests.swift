@@ -1,4 +1,4 @@
-import Evaluation
+import ComdEvaluation
 import Testing
 
 @Suite("The forecast for twice as many answers")

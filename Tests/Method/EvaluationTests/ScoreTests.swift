@@ -1,6 +1,6 @@
-import Datasets
-import Domain
-import Evaluation
+import ComdDatasets
+import ComdDomain
+import ComdEvaluation
 import Foundation
 import TestSupport
 import Testing

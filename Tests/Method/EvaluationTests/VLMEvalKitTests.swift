@@ -1,5 +1,5 @@
-import Datasets
-import Evaluation
+import ComdDatasets
+import ComdEvaluation
 import Foundation
 import TestSupport
 import Testing

@@ -1,7 +1,7 @@
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Probing
+@testable import ComdProbing
 
 @Suite("The search for an encoder")
 struct EncoderSearchTests {

@@ -1,9 +1,9 @@
 import Foundation
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 import Testing
 
-@testable import Probing
+@testable import ComdProbing
 
 /// Classes as Gaussian clouds, whose features have very different scales and offsets.
 private struct Clouds {
@@ -54,7 +54,7 @@ struct LinearProbeTests {
     var clouds = Clouds(classes: 1, dimensions: 5)
     let x = Matrix((0..<size).map { _ in clouds.point(of: 0) }, columns: 0..<5)
     _ = x.center(on: compute)
-    let system = x.times(x, transposing: (false, true), on: compute)
+    let system = x.times(x, transposing: .right, on: compute)
     let factor = system.inverseFactor(adding: 3, on: compute)
     for index in 0..<size { system[index][index] += 3 }
     let identity = factor.solving(system, on: compute)

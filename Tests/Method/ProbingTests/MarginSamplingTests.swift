@@ -1,8 +1,8 @@
 import Foundation
-import Kernels
+import ComdKernels
 import Testing
 
-@testable import Probing
+@testable import ComdProbing
 
 @Suite("Margin sampling")
 struct MarginSamplingTests {

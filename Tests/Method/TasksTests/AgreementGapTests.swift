@@ -1,11 +1,11 @@
-import Domain
+import ComdDomain
 import Foundation
-import Kernels
-import ModelTypes
-import Probing
+import ComdKernels
+import ComdModelTypes
+import ComdProbing
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("Agreement within and across related images, in simulation")
 struct AgreementGapTests {

@@ -1,6 +1,6 @@
-import Formats
+import ComdFormats
 import Foundation
-import Tasks
+import ComdTasks
 import Testing
 
 @Suite("The choices of a task")

@@ -1,7 +1,7 @@
-import Schemas
+import ComdSchemas
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("Agreement on classes")
 struct ExactAgreementTests {

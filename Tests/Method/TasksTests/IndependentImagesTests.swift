@@ -1,9 +1,9 @@
-import Domain
-import Formats
-import ModelTypes
+import ComdDomain
+import ComdFormats
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("Images that are not independent")
 struct IndependentImagesTests {
@@ -40,17 +40,20 @@ struct IndependentImagesTests {
   func split(grouping: Grouping, requests: Int) throws {
     // Each symmetry has its own folders.
     let names = (0..<480).map { "\($0 % 8)-\($0 / 80)/\($0 / 8)-\($0 % 8)x" }
-    var sampler = TaskSampler(names: names, requestsMax: requests, seed: 1) { names in
+    var request = SplitRequest(names: names, requestsMax: requests, seed: 1)
+    request.grouping = grouping
+    // Candidates for selection lie beyond the sample in which groups are looked for.
+    request.candidateCount = 480
+    let drawn = try drawSplit(request) { names in
       names.map { name in
         let numbers = name.split { !$0.isNumber }.compactMap { Int($0) }
         let digest = Digest(words: (UInt64(numbers[2]), UInt64(numbers[0]), 0, 0))
         return (digest, Self.thumbnail(scene: numbers[2], symmetry: numbers[0]))
       }
+    } isAnswered: { _ in
+      false
     }
-    sampler.grouping = grouping
-    // Candidates for selection lie beyond the sample in which groups are looked for.
-    sampler.candidateCount = 480
-    let split = try sampler.split { _ in false }
+    let split = drawn.split
     let held = Set(split.validation.map(\.digest.words.0))
     #expect(!held.isEmpty)
     #expect(
@@ -93,8 +96,9 @@ struct IndependentImagesTests {
 
   @Test("are noted if a validation image has only a similar training image")
   func neighbors() throws {
-    var sampler = TaskSampler(names: (0..<80).map(String.init), requestsMax: 100, seed: 1) {
-      names in
+    var request = SplitRequest(names: (0..<80).map(String.init), requestsMax: 100, seed: 1)
+    request.grouping = .none
+    let drawn = try drawSplit(request) { names in
       names.map { name in
         // The first 40 are one scene, with an object in different places.
         let number = Int(name) ?? 0
@@ -104,10 +108,10 @@ struct IndependentImagesTests {
         let image = Image(width: 16, height: 16, pixels: pixels)
         return (Digest(words: (UInt64(number), 0, 0, 0)), Thumbnail(image))
       }
+    } isAnswered: { _ in
+      false
     }
-    sampler.grouping = .none
-    let split = try sampler.split { _ in false }
-    let expected = split.validation.map(\.digest).filter { $0.words.0 < 40 }
-    #expect(sampler.neighbored(in: split) == expected && !expected.isEmpty)
+    let expected = drawn.split.validation.map(\.digest).filter { $0.words.0 < 40 }
+    #expect(drawn.findNeighbored() == expected && !expected.isEmpty)
   }
 }

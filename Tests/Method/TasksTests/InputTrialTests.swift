@@ -1,7 +1,8 @@
-import Domain
+import ComdDomain
+import Foundation
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("The trial of a student's input")
 struct InputTrialTests {
@@ -20,6 +21,14 @@ struct InputTrialTests {
     return trial
   }
 
+  @Test("of comd 2.0 is read without its offer to shrink the student")
+  func earlierVersion() throws {
+    let input = #"{"side": 512, "pads": false, "gigaflops": 1, "losses": [2]}"#
+    let shrinking = #"{"input": \#(input), "seconds": 60, "breakEvenImages": 900}"#
+    let stored = #"{"inputs": [\#(input)], "shrinking": \#(shrinking)}"#
+    #expect(try JSONDecoder().decode(InputTrial.self, from: Data(stored.utf8)).chosen?.side == 512)
+  }
+
   @Test(
     "takes the cheapest input that is as good as the best, and looks further only while more pixels pay"
   )
@@ -29,6 +38,19 @@ struct InputTrialTests {
     let words = trial([(512, false, 4), (512, true, 2), (1_024, false, 3), (1_024, true, 1.9)])
     #expect(words.chosen?.name == "512:padded" && !words.needsLargerSide)
     #expect(InputTrial().chosen == nil)
+  }
+
+  @Test(
+    "never chooses an input with a loss that is not finite", arguments: [Double.nan, .infinity])
+  func nonFiniteLoss(loss: Double) throws {
+    var measured = InputTrial()
+    measured.record(.init(side: 512, pads: false, gigaflops: 1, losses: [1, loss]))
+    #expect(measured.chosen == nil)
+    measured.record(.init(side: 512, pads: true, gigaflops: 1, losses: [5, 5]))
+    measured.record(.init(side: 1_024, pads: false, gigaflops: 4, losses: [loss, loss]))
+    #expect(measured.chosen?.name == "512:padded")
+    let stored = try JSONEncoder().encode(measured)
+    #expect(try JSONDecoder().decode(InputTrial.self, from: stored) == measured)
   }
 
   @Test("trims only if that has been tried, and helps")

@@ -1,5 +1,5 @@
-import Formats
-import Tasks
+import ComdFormats
+import ComdTasks
 import Testing
 
 @Suite("The images of a task")

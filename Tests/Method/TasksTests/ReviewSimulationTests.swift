@@ -1,9 +1,9 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 private let replays = 1_000
 

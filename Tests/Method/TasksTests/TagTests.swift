@@ -1,8 +1,8 @@
-import Domain
-import ModelTypes
+import ComdDomain
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 /// Images with any of three common tags, and a rare one.
 struct TagWorld {

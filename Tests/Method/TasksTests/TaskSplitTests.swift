@@ -1,32 +1,36 @@
-import Distillation
-import Domain
-import Formats
-import ModelTypes
+import ComdDistillation
+import ComdDomain
+import ComdFormats
+import ComdModelTypes
+import Foundation
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("The split of a task's images")
 struct TaskSplitTests {
+  private func request(_ names: [String], requests: Int = 1_000) -> SplitRequest {
+    SplitRequest(names: names, requestsMax: requests, seed: 1)
+  }
+
   /// A file's content is the number in its name: `a/7` and `b/7` are copies, `7~` is another
   /// encoding of 7, and `7!` is unreadable. `offset` is subtracted from the number.
-  private func sampler(
-    _ names: [String], requests: Int = 1_000, offset: UInt64 = 0,
-    onRead: @escaping (Int) -> Void = { _ in }
-  ) -> TaskSampler {
-    TaskSampler(names: names, requestsMax: requests, seed: 1) { names in
-      onRead(names.count)
-      return names.map { name in
-        if name.hasSuffix("!") { return nil }
-        let digits = name.split(separator: "/").last?.filter(\.isNumber) ?? ""
-        let number = (UInt64(digits) ?? 0) - offset
-        var random = SeededRandom(seed: number)
-        let shift = name.hasSuffix("~") ? 2 : 0
-        let pixels = (0..<12).map { _ in UInt8(random.below(250) + shift) }
-        let image = Image(width: 2, height: 2, pixels: pixels)
-        return (Digest(words: (number, UInt64(shift), 0, 0)), Thumbnail(image))
-      }
+  private func draw(
+    _ request: SplitRequest, offset: UInt64 = 0, onRead: @escaping () -> Void = {},
+    isAnswered: @escaping (Digest) -> Bool = { _ in false }
+  ) throws -> DrawnSplit {
+    func content(of name: String) -> ImageContent? {
+      onRead()
+      if name.hasSuffix("!") { return nil }
+      let digits = name.split(separator: "/").last?.filter(\.isNumber) ?? ""
+      let number = (UInt64(digits) ?? 0) - offset
+      var random = SeededRandom(seed: number)
+      let shift = name.hasSuffix("~") ? 2 : 0
+      let pixels = (0..<12).map { _ in UInt8(random.below(250) + shift) }
+      let image = Image(width: 2, height: 2, pixels: pixels)
+      return (Digest(words: (number, UInt64(shift), 0, 0)), Thumbnail(image))
     }
+    return try drawSplit(request, read: { $0.map(content) }, isAnswered: isAnswered)
   }
 
   private func names(_ range: Range<Int>) -> [String] { range.map { "\($0)" } }
@@ -35,11 +39,12 @@ struct TaskSplitTests {
   @Test("accounts for every human label, also on near-duplicates of validation images")
   func unusedLabels() throws {
     let all = names(0..<100) + names(0..<100).map { $0 + "~" }
-    var sampler = sampler(all)
-    sampler.validationSize = 20
-    sampler.labels = Dictionary(uniqueKeysWithValues: all.map { ($0, human("a")) })
-    let split = try sampler.split { _ in false }
-    let unused = sampler.unusedLabels(beside: split)
+    var request = request(all)
+    request.validationSize = 20
+    request.labels = Dictionary(uniqueKeysWithValues: all.map { ($0, human("a")) })
+    let drawn = try draw(request)
+    let split = drawn.split
+    let unused = drawn.unusedLabels
     #expect(!unused.isEmpty && unused.allSatisfy { $0.label == human("a") })
     #expect((split.evaluation + split.training + unused).map(\.name).sorted() == all.sorted())
   }
@@ -47,54 +52,41 @@ struct TaskSplitTests {
   @Test("stays within the limit on requests, and reads no more of a large folder than it uses")
   func limit() throws {
     var read = 0
-    var sampler = sampler(names(0..<5_000), requests: 100) { read += $0 }
-    let split = try sampler.split { _ in false }
+    let split = try draw(request(names(0..<5_000), requests: 100), onRead: { read += 1 }).split
     #expect((split.validation.count, split.training.count, split.requests) == (25, 75, 100))
     #expect(read == 100 && split.unused == 4_900)
     #expect(split.validation.contains { Int($0.name) ?? 0 > 2_500 }, "a sample of all")
   }
 
-  @Test("gives encoder distillation further images, without requests", arguments: [1, 3])
-  func distillation(iterations: Int) throws {
-    var splits: [TaskSplit] = []
-    for count in [0, 500] {
-      var sampler = sampler(names(0..<5_000), requests: 100)
-      (sampler.distilledCount, sampler.method.iterations) = (count, iterations)
-      splits.append(try sampler.split { _ in false })
-    }
-    let (split, more) = (splits[1], splits[1].unanswered ?? [])
-    #expect(split.training.count + (split.candidates?.count ?? 0) + more.count == 500)
-    #expect(Set(more).isDisjoint(with: split.evaluation + split.training))
-    splits[1].unanswered = nil
-    #expect(splits[0] == splits[1])
-  }
-
   @Test("replaces unreadable images, and has no copy or other encoding on both sides")
   func duplicates() throws {
-    var sampler = sampler((0..<60).flatMap { ["a/\($0)", "b/\($0)", "\($0)~", "\($0)!"] })
-    let split = try sampler.split { _ in false }
+    let request = request((0..<60).flatMap { ["a/\($0)", "b/\($0)", "\($0)~", "\($0)!"] })
+    let drawn = try draw(request)
+    let split = drawn.split
     let (held, trained) = (split.evaluation.map(\.digest), split.training.map(\.digest))
     #expect(Set(held + trained).count == held.count + trained.count)
     #expect(held.count == 60 && !trained.isEmpty && split.unused == 0)
     #expect(Set(held.map(\.words.0)).isDisjoint(with: trained.map(\.words.0)))
-    #expect(held.count + trained.count + sampler.excluded.count == 180)
+    #expect(held.count + trained.count + drawn.excluded.count == 180)
   }
 
   @Test(
     "takes images that all look alike for duplicates only if their pixels are equal",
     arguments: [(80, 20, 60), (1, 0, 80)])
   func lookalikes(pages: Int, validation: Int, training: Int) throws {
-    var sampler = TaskSampler(names: names(0..<80), requestsMax: 100, seed: 1) { names in
+    let drawn = try drawSplit(request(names(0..<80), requests: 100)) { names in
       names.map { name in
         var pixels = [UInt8](repeating: 255, count: 3 * 64)
         pixels[(Int(name) ?? 0) % pages] = 254
         let page = Image(width: 8, height: 8, pixels: pixels)
         return (Digest(words: (UInt64(name) ?? 0, 0, 0, 0)), Thumbnail(page))
       }
+    } isAnswered: { _ in
+      false
     }
-    let split = try sampler.split { _ in false }
+    let split = drawn.split
     #expect(split.validation.count == validation && split.training.count == training)
-    #expect(sampler.lookalikes == validation)
+    #expect(drawn.lookalikes == validation)
   }
 
   @Test("tells faint print on a white page from other print, but not from its recompressed copy")
@@ -108,16 +100,16 @@ struct TaskSplitTests {
   }
 
   /// Ten scenes with 16 images each, named `clipSCENE_NUMBER_rgb.png`.
-  private func scenes(_ change: @escaping (Image, Int) -> [UInt8]) -> TaskSampler {
-    TaskSampler(
-      names: (0..<160).map { "clip\($0 / 16)_\($0 % 16)_rgb.png" }, requestsMax: 1_000, seed: 1
-    ) { names in
+  private func scenes(_ change: @escaping (Image, Int) -> [UInt8]) throws -> DrawnSplit {
+    try drawSplit(request((0..<160).map { "clip\($0 / 16)_\($0 % 16)_rgb.png" })) { names in
       names.map { name in
         let numbers = name.split { !$0.isNumber }.compactMap { Int($0) }
         let pixels = change(priorImage(8 * numbers[0] + 3), numbers[1])
         let digest = Digest(words: (UInt64(numbers[0]), UInt64(numbers[1]), 0, 0))
         return (digest, Thumbnail(Image(width: 256, height: 256, pixels: pixels)))
       }
+    } isAnswered: { _ in
+      false
     }
   }
 
@@ -125,22 +117,22 @@ struct TaskSplitTests {
     "keeps other exposures, and the frames of a video, on one side and in one group",
     arguments: [true, false])
   func groups(isVideo: Bool) throws {
-    var sampler = scenes { image, number in
+    let drawn = try scenes { image, number in
       isVideo
         ? Array(image.pixels.dropFirst(12 * number) + image.pixels.prefix(12 * number))
         : image.pixels.map { UInt8(Int($0) * (14 + number * 7 % 16) / 30) }
     }
-    let split = try sampler.split { _ in false }
+    let split = drawn.split
     let sides = [split.validation, split.training].map { Set($0.map(\.digest.words.0)) }
     #expect(sides[0].count == 3 && sides[1].count == 7 && sides[0].isDisjoint(with: sides[1]))
-    #expect(Set(split.validation.map(\.group)).count == 3 && sampler.lookalikes == 0)
+    #expect(Set(split.validation.map(\.group)).count == 3 && drawn.lookalikes == 0)
   }
 
   @Test("validates on no image that the student was trained on before")
   func trainedBefore() throws {
-    var sampler = sampler(names(0..<100))
-    sampler.trainedBefore = Set((0..<70).map { Digest(words: ($0, 0, 0, 0)) })
-    let validation = try sampler.split { _ in false }.validation
+    var request = request(names(0..<100))
+    request.trainedBefore = Set((0..<70).map { Digest(words: ($0, 0, 0, 0)) })
+    let validation = try draw(request).split.validation
     #expect(validation.count == 25 && validation.allSatisfy { $0.digest.words.0 >= 70 })
   }
 
@@ -160,28 +152,28 @@ struct TaskSplitTests {
   @Test("notices when its folders are classes", arguments: [true, false])
   func classFolders(isGrouped: Bool) throws {
     let all = (0..<80).map { "\($0 % 4)/\($0)" }
-    var sampler = sampler(all)
-    sampler.grouping = isGrouped ? .folder : .auto
-    for name in all { sampler.labels[name] = human(String(name.prefix(1))) }
-    #expect(try sampler.split { _ in false }.separatesLabels == isGrouped)
+    var request = request(all)
+    request.grouping = isGrouped ? .folder : .auto
+    for name in all { request.labels[name] = human(String(name.prefix(1))) }
+    #expect(try draw(request).split.separatesLabels == isGrouped)
   }
 
   @Test("of the next run recognizes images that have taken each other's names")
   func renumbered() throws {
-    var first = sampler(names(0..<100))
-    let before = try first.split { _ in false }
-    var next = sampler(names(1..<101), offset: 1)
+    let first = request(names(0..<100))
+    let before = try draw(first).split
+    var next = request(names(1..<101))
     next.previous = before
-    let split = try next.split { _ in true }
+    let split = try draw(next, offset: 1, isAnswered: { _ in true }).split
     #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
     #expect(split.training.map(\.digest) == before.training.map(\.digest))
   }
 
   @Test("keeps each folder on one side")
   func folders() throws {
-    var sampler = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
-    sampler.grouping = .folder
-    let split = try sampler.split { _ in false }
+    var request = request((0..<240).map { "clip\($0 % 12)/\($0)" })
+    request.grouping = .folder
+    let split = try draw(request).split
     let sides = [split.validation, split.training].map { side in
       Set(side.map { $0.name.prefix { $0 != "/" } })
     }
@@ -190,11 +182,11 @@ struct TaskSplitTests {
 
   @Test("holds out half of a few labels, and trains on the others without a request")
   func labels() throws {
-    var plain = sampler(names(0..<5_000), requests: 400)
-    var sampler = plain
-    for name in names(100..<160) { sampler.labels[name] = human("a") }
-    let split = try sampler.split { _ in false }
-    #expect(try split.validation.map(\.name) == plain.split { _ in false }.validation.map(\.name))
+    let plain = request(names(0..<5_000), requests: 400)
+    var request = plain
+    for name in names(100..<160) { request.labels[name] = human("a") }
+    let split = try draw(request).split
+    #expect(try split.validation.map(\.name) == draw(plain).split.validation.map(\.name))
     #expect(split.evaluation.count { $0.label != nil } == 30)
     #expect(split.training.count { $0.label != nil } == 30)
     #expect(split.evaluation.count + split.training.count == 430 && split.requests == 400)
@@ -203,12 +195,12 @@ struct TaskSplitTests {
   @Test(
     "of the next run keeps the validation set, trains on corrections, and pays only for new images")
   func nextRun() throws {
-    var first = sampler(names(0..<100))
-    let before = try first.split { _ in false }
-    var next = sampler(names(0..<500), requests: 50)
+    let first = request(names(0..<100))
+    let before = try draw(first).split
+    var next = request(names(0..<500), requests: 50)
     next.previous = before
     for item in before.training.prefix(10) { next.labels[item.name] = human("a") }
-    let split = try next.split { $0.words.0 < 100 }
+    let split = try draw(next, isAnswered: { $0.words.0 < 100 }).split
     #expect(split.validation == before.validation && split.labeled.isEmpty)
     #expect(split.training.count { $0.label != nil } == 10)
     #expect(split.training.count == 75 + 50 && split.requests == 50)
@@ -218,31 +210,31 @@ struct TaskSplitTests {
     "for labeling counts an earlier run's training images toward its first sample",
     arguments: [(100, 125), (400, 0)])
   func reusedForLabeling(answered: Int, requests: Int) throws {
-    var first = sampler(names(0..<answered))
-    var next = sampler(names(0..<600), requests: 200)
-    (next.previous, next.candidateCount) = (try first.split { _ in false }, 1_000)
-    let split = try next.split { $0.words.0 < answered }
+    let first = request(names(0..<answered))
+    var next = request(names(0..<600), requests: 200)
+    (next.previous, next.candidateCount) = (try draw(first).split, 1_000)
+    let split = try draw(next, isAnswered: { $0.words.0 < answered }).split
     #expect(split.requests == requests && split.training.count == 3 * answered / 4 + requests)
     #expect(split.candidates?.count == 600 - answered - requests)
   }
 
   @Test("of the next run recognizes images that were moved or renamed", arguments: ["a/", "b"])
   func renamed(prefix: String) throws {
-    var first = sampler(names(0..<100))
-    let before = try first.split { _ in false }
-    var next = sampler(names(0..<100).map { prefix + $0 })
+    let first = request(names(0..<100))
+    let before = try draw(first).split
+    var next = request(names(0..<100).map { prefix + $0 })
     next.previous = before
-    let split = try next.split { _ in true }
+    let split = try draw(next, isAnswered: { _ in true }).split
     #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
     #expect(split.training.map(\.digest) == before.training.map(\.digest))
   }
 
   @Test("of the next run draws a new validation set if folders are now to stay together")
   func regrouped() throws {
-    var first = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
+    let first = request((0..<240).map { "clip\($0 % 12)/\($0)" })
     var next = first
-    (next.previous, next.grouping) = (try first.split { _ in false }, .folder)
-    let split = try next.split { _ in true }
+    (next.previous, next.grouping) = (try draw(first).split, .folder)
+    let split = try draw(next, isAnswered: { _ in true }).split
     #expect((split.validation.count, split.training.count) == (60, 180))
   }
 
@@ -251,36 +243,38 @@ struct TaskSplitTests {
     arguments: [false, true])
   func deleted(followsFirst: Bool) throws {
     func isWrong(_ item: TaskSplit.Item) -> Bool { item.digest.words.0 % 5 == 0 }
-    var first = sampler(names(0..<2_000), requests: 800)
-    let before = try first.split { _ in false }
+    let first = request(names(0..<2_000), requests: 800)
+    let before = try draw(first).split
     let deleted = Set(before.validation.filter(isWrong).map(\.name))
-    var next = sampler(names(0..<2_000).filter { !deleted.contains($0) }, requests: 800)
+    var next = request(names(0..<2_000).filter { !deleted.contains($0) }, requests: 800)
     next.previous = followsFirst ? before : nil
-    let split = try next.split { _ in false }
-    #expect(Set(next.lost) == (followsFirst ? deleted : []))
+    let drawn = try draw(next)
+    let split = drawn.split
+    #expect(Set(drawn.lost) == (followsFirst ? deleted : []))
     #expect(split.validation.count == 200 && split.validation.count(where: isWrong) >= 22)
     #expect(Set(split.validation).intersection(before.validation).count < 40)
   }
 
   @Test("of the next run draws a new validation set if images of the old one were overwritten")
   func overwritten() throws {
-    var first = sampler(names(0..<400))
-    var before = try first.split { _ in false }
+    let first = request(names(0..<400))
+    var before = try draw(first).split
     before.validation[0].digest = Digest(words: (999, 0, 0, 0))
-    var next = sampler(names(0..<400))
+    var next = request(names(0..<400))
     next.previous = before
-    let split = try next.split { _ in true }
-    #expect(next.lost == [before.validation[0].name] && split.validation.count == 100)
+    let drawn = try draw(next, isAnswered: { _ in true })
+    let split = drawn.split
+    #expect(drawn.lost == [before.validation[0].name] && split.validation.count == 100)
     #expect(Set(split.validation).intersection(before.validation).count < 50)
   }
 
   @Test("uses the images of a preview, also if the folder has changed since", arguments: [0, 1])
   func previewed(deleted: Int) throws {
-    var first = sampler(names(0..<5_000), requests: 100)
-    let before = try first.split { _ in false }
-    var next = sampler(names(deleted..<5_000), requests: 100)
+    let first = request(names(0..<5_000), requests: 100)
+    let before = try draw(first).split
+    var next = request(names(deleted..<5_000), requests: 100)
     next.previewed = Set(before.validation.prefix(20).map(\.name))
-    let split = try next.split { _ in false }
+    let split = try draw(next).split
     #expect(next.previewed.isSubset(of: (split.validation + split.training).map(\.name)))
     #expect(split.requests == 100 && (split == before) == (deleted == 0))
   }
@@ -289,45 +283,64 @@ struct TaskSplitTests {
   func grown() throws {
     var split: TaskSplit?
     for count in [400, 416, 432] {
-      var next = sampler(names(0..<count))
+      var next = request(names(0..<count))
       next.previous = split
-      split = try next.split { _ in true }
+      split = try draw(next, isAnswered: { _ in true }).split
       #expect(split?.isOutgrown(by: count) == (count == 432))
     }
-    var next = sampler(names(0..<800))
+    var next = request(names(0..<800))
     next.previous = split
     next.mayKeepValidation = false
-    let new = try next.split { _ in true }
+    let new = try draw(next, isAnswered: { _ in true }).split
     #expect(!new.isOutgrown(by: 800) && new.validation.count { $0.digest.words.0 >= 432 } > 25)
   }
 
   @Test("draws a larger validation set from all images, also those that a student has selected")
   func enlargedAfterSelection() throws {
-    var first = sampler(names(0..<600), requests: 200)
+    var first = request(names(0..<600), requests: 200)
     first.candidateCount = 400
-    let before = try first.split { _ in false }
+    let before = try draw(first).split
     let selected = Set((before.candidates ?? []).prefix(150).map(\.digest))
-    var next = sampler(names(0..<600))
+    var next = request(names(0..<600))
     next.previous = before.including(selected)
     next.validationSize = 300
-    let split = try next.split { _ in true }
+    let split = try draw(next, isAnswered: { _ in true }).split
     #expect(split.validation.count { selected.contains($0.digest) } > 25)
   }
 
   @Test("tells labels that have chosen its images from those of an earlier random sample")
   func chosenByLabels() throws {
-    var corrected = sampler(names(0..<2_000), requests: 100)
+    var corrected = request(names(0..<2_000), requests: 100)
     for name in names(0..<40) { corrected.labels[name] = human("a") }
-    let split = try corrected.split { _ in false }
+    let split = try draw(corrected).split
     let sampled = Set((0..<40).map { Digest(words: ($0, 0, 0, 0)) })
     #expect(split.hasLabels(outside: []) && !split.hasLabels(outside: sampled))
   }
 
   @Test("reports copies of an image that have different labels")
   func conflict() throws {
-    var sampler = sampler(["a/1", "b/1", "c/1"])
-    sampler.labels = ["a/1": human("x"), "b/1": human("y"), "c/1": human("x")]
-    _ = try sampler.split { _ in false }
-    #expect(sampler.conflicts.map { [$0.name, $0.copy] } == [["b/1", "a/1"]])
+    var request = request(["a/1", "b/1", "c/1"])
+    request.labels = ["a/1": human("x"), "b/1": human("y"), "c/1": human("x")]
+    #expect(try draw(request).labelConflicts.map { [$0.name, $0.copy] } == [["b/1", "a/1"]])
+  }
+
+  @Test(
+    "is not decoded with a number that is negative or absurdly large",
+    arguments: [Int.min, -1, .max])
+  func outOfRange(number: Int) throws {
+    let intact = try draw(request(names(0..<20))).split
+    func roundTrip(_ split: TaskSplit) throws -> TaskSplit {
+      try JSONDecoder().decode(TaskSplit.self, from: JSONEncoder().encode(split))
+    }
+    #expect(try roundTrip(intact) == intact)
+    let damages: [(inout TaskSplit) -> Void] = [
+      { $0.perIteration = number }, { $0.images = number }, { $0.unused = number },
+      { $0.requests = number }, { $0.imagesAtDraw = number }, { $0.validation[0].group = number },
+    ]
+    for damage in damages {
+      var split = intact
+      damage(&split)
+      #expect(throws: DecodingError.self) { try roundTrip(split) }
+    }
   }
 }

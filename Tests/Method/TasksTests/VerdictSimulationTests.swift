@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 /// A student whose true agreement is known, and validation sets drawn for it.
 struct World: CustomTestStringConvertible, Sendable {

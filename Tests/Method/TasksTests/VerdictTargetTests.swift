@@ -1,8 +1,8 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("The target of a verdict, and what a review may conclude")
 struct VerdictTargetTests {

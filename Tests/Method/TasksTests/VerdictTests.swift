@@ -1,10 +1,10 @@
-import Domain
+import ComdDomain
 import Foundation
-import ModelTypes
-import Schemas
+import ComdModelTypes
+import ComdSchemas
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 @Suite("The verdict on a student")
 struct VerdictTests {

@@ -1,8 +1,8 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 import Testing
 
-@testable import ExchangePlan
+@testable import ComdExchangePlan
 
 /// Simulates members that reduce partial sums, which arrive in any order and may be duplicated.
 ///

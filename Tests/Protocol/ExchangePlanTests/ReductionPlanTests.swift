@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import ExchangePlan
+@testable import ComdExchangePlan
 
 /// Distributes ranks over equally fast members.
 private func evenly(_ virtualRanks: Int, _ members: Int) -> [Int] {

@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import ExchangePlan
+@testable import ComdExchangePlan
 
 @Suite("Shards on their replicas")
 struct ShardPlacementTests {

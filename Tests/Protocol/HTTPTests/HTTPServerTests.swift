@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import HTTP
+@testable import ComdHTTP
 
 /// All of these tests use real sockets.
 @Suite("An HTTP server", .timeLimit(.minutes(2)))

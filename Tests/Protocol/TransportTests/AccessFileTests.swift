@@ -1,6 +1,6 @@
 import Foundation
 import Testing
-import Transport
+import ComdTransport
 
 @Suite("An access file")
 final class AccessFileTests {

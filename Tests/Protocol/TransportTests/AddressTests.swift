@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Transport
+@testable import ComdTransport
 
 @Suite("An endpoint") struct EndpointTests {
   @Test(
@@ -117,6 +117,6 @@ import Testing
   }
 
   @Test("reports a host name that does not resolve") func unknownName() {
-    #expect(Transport.unreachable(among: ["tcp://no-such-host.invalid:7700"])[0] != nil)
+    #expect(ComdTransport.unreachable(among: ["tcp://no-such-host.invalid:7700"])[0] != nil)
   }
 }

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Transport
+@testable import ComdTransport
 
 @Suite("Queues of connections", .timeLimit(.minutes(5)))
 struct ConnectionQueueTests {

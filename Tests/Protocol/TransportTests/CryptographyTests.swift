@@ -1,4 +1,4 @@
-import COpenSSL
+import CComdOpenSSL
 import Testing
 
 @Suite("Cryptography matches the standards' test vectors")

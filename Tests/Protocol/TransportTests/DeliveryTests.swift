@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Transport
+@testable import ComdTransport
 
 @Suite("Messages", .timeLimit(.minutes(5)))
 struct DeliveryTests {

@@ -1,4 +1,4 @@
-@testable import Transport
+@testable import ComdTransport
 
 /// A server on a free loopback port, and the keys of its allowed clients.
 struct Loopback {

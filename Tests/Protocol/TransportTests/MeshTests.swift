@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Transport
+@testable import ComdTransport
 
 /// A member that records the messages it receives.
 private actor Member {

@@ -1,8 +1,8 @@
-import COpenFiles
+import CComdOpenFiles
 import Glibc
 import Testing
 
-@testable import Transport
+@testable import ComdTransport
 
 @Suite("Unsolicited connections")
 struct OpenFilesTests {

@@ -1,5 +1,5 @@
 import Testing
-import Transport
+import ComdTransport
 
 @Suite("A peer", .timeLimit(.minutes(5)))
 struct SecurityTests {

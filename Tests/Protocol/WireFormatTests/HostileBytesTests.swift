@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import RandomMessages
 import TestSupport
 import Testing
 
-@testable import WireFormat
+@testable import ComdWireFormat
 
 /// A decoder, with the functions needed to check its output.
 private struct Decoder: Sendable {

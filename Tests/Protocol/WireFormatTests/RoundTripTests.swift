@@ -1,5 +1,5 @@
-import Domain
-import WireFormat
+import ComdDomain
+import ComdWireFormat
 import RandomMessages
 import TestSupport
 import Testing
@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 10_878_287_840_748_453_446)
+    #expect(hash == 627_433_535_469_470_585)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

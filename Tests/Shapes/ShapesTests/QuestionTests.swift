@@ -1,6 +1,6 @@
 import ShapesTraining
-import Domain
-import Shapes
+import ComdDomain
+import ComdShapes
 import Testing
 
 @Suite("A question")

@@ -1,5 +1,5 @@
-import Domain
-import Shapes
+import ComdDomain
+import ComdShapes
 import ShapesTraining
 import TestSupport
 import Testing

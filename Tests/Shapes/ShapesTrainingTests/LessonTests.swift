@@ -1,8 +1,8 @@
-import Distillation
-import Domain
-import Formats
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Shapes
+import ComdShapes
 import ShapesTraining
 import TestSupport
 import Testing
@@ -62,7 +62,7 @@ struct LessonTests {
     for index in 0..<UInt64(40) {
       let lesson = writer.teacherLesson(index, items: 4, mix: mix)
       for item in lesson.items {
-        let scores = try #require(parseJudgement(item.answer, order: .teacherFirst))
+        let scores = try #require(parseJudgment(item.answer, order: .teacherFirst))
         let (question, first, second) = try judged(item.question)
         #expect(scores.teacher == Double(lesson.scene.score(first, to: question.query)))
         #expect(scores.student == Double(lesson.scene.score(second, to: question.query)))

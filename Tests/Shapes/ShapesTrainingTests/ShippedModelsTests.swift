@@ -1,12 +1,12 @@
-import Distillation
-import Domain
-import Formats
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Shapes
+import ComdShapes
 import ShapesTraining
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @Suite("The bundled Shapes models")
 struct ShippedModelsTests {

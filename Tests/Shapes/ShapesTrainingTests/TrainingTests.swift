@@ -1,12 +1,12 @@
-import Distillation
-import Domain
-import Formats
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
-import Shapes
+import ComdKernels
+import ComdShapes
 import TestSupport
 import Testing
-import Transformer
+import ComdTransformer
 
 @testable import ShapesTraining
 

@@ -1,8 +1,8 @@
-import Distillation
-import Domain
-import Formats
+import ComdDistillation
+import ComdDomain
+import ComdFormats
 import Foundation
-import Shapes
+import ComdShapes
 import TestSupport
 import Testing
 

@@ -1,11 +1,11 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import ModelTools
-import ModelTypes
-import Shapes
+import ComdModelTypes
+import ComdShapes
 import ShapesTraining
-import Transformer
+import ComdTransformer
 
 /// A minimal cluster in its own folder: Shapes images and questions, and untrained models with
 /// random weights.

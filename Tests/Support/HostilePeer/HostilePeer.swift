@@ -1,10 +1,10 @@
-import Domain
+import ComdDomain
 import Foundation
-import Kernels
-import WireFormat
+import ComdKernels
+import ComdWireFormat
 import RandomMessages
 import TestSupport
-import Transport
+import ComdTransport
 
 /// A worker with a valid key that violates the protocol. `scripts/hostile.py` runs it against a
 /// small run, whose student must not change.

@@ -1,5 +1,5 @@
-package import Domain
-package import WireFormat
+package import ComdDomain
+package import ComdWireFormat
 import TestSupport
 
 /// Generates random protocol messages, including edge cases: empty strings, U+0000, four-byte
@@ -164,7 +164,6 @@ package struct RandomMessages: RandomValues {
     (arguments.stopsEarly, arguments.savesBF16) = (pick([false, true]), pick([false, true]))
     arguments.projectorLearningRate = pick([nil, 5e-5])
     arguments.inferencePrecision = pick(Precision.allCases)
-    arguments.encoderTeacher = pick([nil, digest()])
     arguments.augmentation = ImageAugmentation(
       cropScale: pick([0.05, 1]), flips: upTo(1) == 0, colorJitter: pick([0, 1]))
     return TrainingPlan(

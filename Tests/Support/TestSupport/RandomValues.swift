@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// A seeded generator of random domain values.
 public protocol RandomValues {

@@ -1,4 +1,4 @@
-import Executors
+import ComdExecutors
 import Foundation
 
 /// A connection to a local server, over which a test can send arbitrary bytes.

@@ -1,5 +1,5 @@
 import Foundation
-import Locks
+import ComdLocks
 
 /// A local OpenAI-compatible server with scripted responses, valid or invalid.
 public final class ScriptedServer: Sendable {
@@ -35,7 +35,7 @@ public final class ScriptedServer: Sendable {
 
   /// Returns copies, because ThreadSanitizer cannot track the release of shared storage.
   public var requests: [String] { state.withLock { $0.requests.map { $0 } } }
-  /// The requests, without health probes.
+  /// The requests, without the client's checks.
   public var questions: [String] { requests.filter { !$0.contains("Hello") } }
   public var mostAtOnce: Int { state.withLock { $0.mostAtOnce } }
 

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 extension Turn {
   /// A turn whose prompt is one user message.

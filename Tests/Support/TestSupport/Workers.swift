@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 // Worker IDs and answers for tests that run without a cluster.
 

@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import WorkerCore
+@testable import ComdWorkerCore
 
 private func second(_ seconds: Double) -> Moment { .zero + .seconds(seconds) }
 

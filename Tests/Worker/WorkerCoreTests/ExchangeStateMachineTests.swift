@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
 
-@testable import ExchangePlan
-@testable import WorkerCore
+@testable import ComdExchangePlan
+@testable import ComdWorkerCore
 
 @Suite("The data that a member receives for a step")
 struct MemberMachineTests {
@@ -72,8 +72,8 @@ struct MemberMachineTests {
         sent
           == (gradientFormat == .f32
             ? [
-              "state(Domain.StatePart.weights, step: 1) 0 -1",
-              "state(Domain.StatePart.weights, step: 1) 1 -1",
+              "state(ComdDomain.StatePart.weights, step: 1) 0 -1",
+              "state(ComdDomain.StatePart.weights, step: 1) 1 -1",
             ]
             : ["change(step: 1) 0 10", "change(step: 1) 1 11"]))
     }

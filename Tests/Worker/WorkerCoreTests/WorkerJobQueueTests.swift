@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import TestSupport
 import Testing
-import WorkerCore
+import ComdWorkerCore
 
 @Suite("A worker's queue")
 struct WorkerDeskTests {

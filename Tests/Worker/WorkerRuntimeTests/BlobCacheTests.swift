@@ -1,11 +1,11 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
 import TestSupport
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 private let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

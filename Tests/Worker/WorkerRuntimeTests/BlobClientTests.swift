@@ -1,13 +1,13 @@
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
+import ComdBlobStore
 import Logging
-import WireFormat
+import ComdWireFormat
 import TestSupport
 import Testing
-import Transport
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 extension MessageServer {
   /// The next bulk request and its sender.

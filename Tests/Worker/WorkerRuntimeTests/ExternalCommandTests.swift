@@ -3,7 +3,7 @@ import Logging
 import TestSupport
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("An external command", .timeLimit(.minutes(3)))
 struct ExternalCommandTests {

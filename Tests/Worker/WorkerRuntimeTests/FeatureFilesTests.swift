@@ -1,10 +1,10 @@
-import Formats
+import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 import TestSupport
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("Image features on a worker's disk")
 struct FeatureFilesTests {

@@ -1,9 +1,9 @@
-import Domain
-import Kernels
+import ComdDomain
+import ComdKernels
 import Testing
-import Transport
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 /// The tree's sum in this gradient format: the reference implementation.
 func treeSum(_ leaves: [[Float]], _ gradientFormat: FloatFormat) -> [Float] {

@@ -1,12 +1,12 @@
-import Domain
-import ExchangePlan
-import Kernels
+import ComdDomain
+import ComdExchangePlan
+import ComdKernels
 import Logging
-import WireFormat
+import ComdWireFormat
 import Testing
-import Transport
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 /// A member of an all-reduce, with its own mesh.
 private final class Party: Sendable {

@@ -1,14 +1,14 @@
 import ClusterFixtures
-import Domain
+import ComdDomain
 import Foundation
-import BlobStore
-import Kernels
+import ComdBlobStore
+import ComdKernels
 import Logging
 import Testing
-import Transformer
-import Transport
+import ComdTransformer
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 /// A worker's library whose cache has a small model, a valid image and an invalid one.
 private struct Workshop {

@@ -1,12 +1,12 @@
-import Domain
-import BlobStore
+import ComdDomain
+import ComdBlobStore
 import Logging
-import WireFormat
+import ComdWireFormat
 import Testing
-import Transport
-import WorkerCore
+import ComdTransport
+import ComdWorkerCore
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 private func second(_ seconds: Double) -> Moment { .zero + .seconds(seconds) }
 

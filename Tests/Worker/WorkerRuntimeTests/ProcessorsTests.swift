@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Executors
+@testable import ComdExecutors
 
 @Suite("The number of CPUs")
 struct ProcessorsTests {

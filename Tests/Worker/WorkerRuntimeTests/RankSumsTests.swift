@@ -1,9 +1,9 @@
-import Domain
-import ExchangePlan
-import Kernels
+import ComdDomain
+import ComdExchangePlan
+import ComdKernels
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("The sums of a member's ranks")
 struct RankSumsTests {

@@ -1,7 +1,7 @@
-import Domain
+import ComdDomain
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("The order of samples")
 struct SampleOrderTests {

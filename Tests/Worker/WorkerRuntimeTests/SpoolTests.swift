@@ -1,8 +1,8 @@
-import Domain
+import ComdDomain
 import Foundation
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("The spool")
 struct SpoolTests {

@@ -1,9 +1,9 @@
-import Domain
-import Kernels
+import ComdDomain
+import ComdKernels
 import TestSupport
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("A snapshot of the training state")
 struct StateSnapshotTests {

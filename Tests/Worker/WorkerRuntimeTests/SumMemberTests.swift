@@ -1,9 +1,9 @@
 import Measurements
-import Domain
+import ComdDomain
 import Logging
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("An all-reduce without training", .timeLimit(.minutes(5)))
 struct SumMemberTests {

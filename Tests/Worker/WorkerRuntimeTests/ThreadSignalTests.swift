@@ -1,4 +1,4 @@
-import Executors
+import ComdExecutors
 import Foundation
 import Testing
 

@@ -1,17 +1,17 @@
-import Domain
-import ExchangePlan
-import Formats
+import ComdDomain
+import ComdExchangePlan
+import ComdFormats
 import Foundation
-import BlobStore
-import Kernels
+import ComdBlobStore
+import ComdKernels
 import Logging
 import TestSupport
 import Testing
-import WireFormat
-import Transformer
-import Transport
+import ComdWireFormat
+import ComdTransformer
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 extension FloatBuffer {
   fileprivate var bytes: [UInt8] { Array(payload.bytes) }
@@ -116,8 +116,9 @@ struct TrainingStateTests {
     let model = try Model.load(
       fixture("Transformer/smolvlm"), adapters: plan.arguments.adapters, seed: 1)
     let image = Image(width: 20, height: 20, pixels: (0..<1_200).map { UInt8($0 % 251) })
+    let oneTile = try #require(model.imageProcessor?.limited(toSide: 16))
     let input = TrainingInput(
-      images: [ModelImage(try #require(model.singleTileProcessor).pixelValues(of: image))],
+      images: [ModelImage(try oneTile.pixelValues(of: image))],
       prefix: [
         TrainingSegment(.image(0), trained: false), TrainingSegment(.token(7), trained: true),
       ])
@@ -127,28 +128,6 @@ struct TrainingStateTests {
     let moved = zip(before, model.parameters.array).map { abs($0 - $1) / 1e-3 }
     let parts: [ParameterLayout.Part] = [.projector, .adapters]
     #expect(parts.map { moved[model.layout.range(of: $0)].max()?.rounded() } == [1, 10])
-  }
-
-  @Test("of encoder distillation moves only the position embeddings at 40 times the learning rate")
-  func parameterGroups() throws {
-    let teacher = try Model.load(fixture("Transformer/smolvlm"))
-    let small = try teacher.shrunk(toResolution: 8)
-    let image = Image(width: 20, height: 20, pixels: (0..<1_200).map { UInt8($0 % 251) })
-    let views = try [small, teacher].map {
-      ModelImage(try #require($0.singleTileProcessor).pixelValues(of: image))
-    }
-    var state = try TrainingState(
-      plan: plan(nil), model: small, teacher: teacher,
-      images: [EncoderDistiller.Sample(student: views[0], teacher: views[1])], compute: compute)
-    let before = state.model.parameters.array
-    try advance(&state, ReplicaState(zeros: state.weights.count, .f32), step: 0)
-    // Adam's first step moves a weight by its learning rate, unless its gradient is about 0.
-    let moved = zip(before, state.model.parameters.array).map { abs($0 - $1) / 1e-2 }
-    let factors = small.layout.parameters.map { ($0.name, (moved[$0.range].max() ?? 0).rounded()) }
-    for (name, factor) in factors {
-      #expect(name.contains("position_embedding") ? factor == 40 : factor <= 1, "\(name)")
-    }
-    #expect(factors.contains { $0.1 == 1 })
   }
 
   @Test("saves the student's stop tokens, so that other programs stop at them")
@@ -248,7 +227,7 @@ struct TrainingStateTests {
     #expect(second.weightsDigest != first.weightsDigest)
     try await stored.restore(second.weights, blobs)
     #expect(second.weightsDigest == first.weightsDigest)
-    let exported = try WorkerRuntime.student(of: first.plan, at: checkpoint, base: path) {
+    let exported = try ComdWorkerRuntime.student(of: first.plan, at: checkpoint, base: path) {
       try $0 == first.plan.dataset ? encode([TrainingSample]()) : cache.read($0)
     }
     #expect(exported.parameters.array == first.model.parameters.array)

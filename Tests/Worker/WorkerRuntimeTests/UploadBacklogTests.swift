@@ -1,10 +1,10 @@
-import BlobStore
+import ComdBlobStore
 import TestSupport
-import Transformer
-import Domain
+import ComdTransformer
+import ComdDomain
 import Testing
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("The upload backlog")
 struct UploadBacklogTests {

@@ -1,9 +1,9 @@
 import Foundation
 import Logging
 import Testing
-import Transport
+import ComdTransport
 
-@testable import WorkerRuntime
+@testable import ComdWorkerRuntime
 
 @Suite("A worker", .timeLimit(.minutes(5)))
 struct WorkerServiceTests {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Comd
-import CoordinatorCore
-import CoordinatorRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

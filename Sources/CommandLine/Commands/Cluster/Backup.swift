@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import Store
+import ComdStore
 
 struct Backup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

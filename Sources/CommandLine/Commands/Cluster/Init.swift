@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
-import Settings
+import ComdSettings
 
 struct Init: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -33,8 +33,8 @@ struct Init: ParsableCommand {
   func run() throws {
     let file = URL(fileURLWithPath: folder).appendingPathComponent("cluster.yaml").path
     let isNew = !FileManager.default.fileExists(atPath: file)
-    if isNew { try write(Data(ClusterSettings.template().utf8), toFile: file) }
-    let settings = try ClusterSettings.load(file: file)
+    if isNew { try write(Data(RunSettings.template().utf8), toFile: file) }
+    let settings = try RunSettings.load(file: file)
     let names = workerNames(workers)
     let keys = folder + "/keys"
     let before = KeyRing.knownControl(folder: keys)

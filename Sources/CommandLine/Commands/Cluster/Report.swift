@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 import Foundation
-import Store
+import ComdStore
 
 struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(

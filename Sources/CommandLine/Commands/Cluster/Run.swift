@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import Executors
+import ComdExecutors
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
 public import ArgumentParser
 import Comd
-import Distillation
-public import Settings
-public import Tasks
+import ComdDistillation
+public import ComdSettings
+public import ComdTasks
 
 /// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
@@ -76,10 +76,9 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage: Int?
   @Option(
     help: ArgumentHelp(
-      "The student's image resolution, or `original`. A vision-language model is shrunk to less "
-        + "than one tile. With --prompt, it may also be more, or like 512:padded or 1024:trimmed, "
-        + "and the default "
-        + "is chosen by measurement.",
+      "With --prompt: the longer side of the student's input, also like 512:padded or "
+        + "1024:trimmed, or `original` (default: chosen by measurement). A vision-language model "
+        + "needs at least one tile.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
   @Option(
@@ -117,15 +116,23 @@ struct SettingsFromOptions: ParsableArguments {
     var options = RunOptions(
       teacher: endpoint.teacher(teacher ?? "", "--teacher"), images: images ?? "",
       prompt: asked.prompt, choices: asked.choiceNames)
-    (options.student, options.resolution, options.learningRate) = (
-      student, resolution, learningRate
-    )
-    (options.schema, options.maxNewTokens) = (asked.schema, asked.maxTokens)
-    (options.labels, options.grouping, options.validationSize) = (labels, groupBy, validationSize)
-    (options.calibrates, options.maxTeacherRequests) = (asked.calibration, maxTeacherRequests)
-    (options.iterations, options.selection, options.captions) = (iterations, selection, captions)
-    (options.instructions, options.instructionsPerImage) = (instructions, instructionsPerImage)
-    (options.finetunesEncoder, options.seed) = (finetuneEncoder, seed)
+    options.student = student
+    options.resolution = resolution
+    options.learningRate = learningRate
+    options.schema = asked.schema
+    options.maxNewTokens = asked.maxTokens
+    options.labels = labels
+    options.grouping = groupBy
+    options.validationSize = validationSize
+    options.calibrates = asked.calibration
+    options.maxTeacherRequests = maxTeacherRequests
+    options.iterations = iterations
+    options.selection = selection
+    options.captions = captions
+    options.instructions = instructions
+    options.instructionsPerImage = instructionsPerImage
+    options.finetunesEncoder = finetuneEncoder
+    options.seed = seed
     options.imageOptions = asked.imageOptions
     options.target = target
     return options

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import Dashboard
+import ComdDashboard
 import Foundation
-import Settings
+import ComdSettings
 
 struct ShowDashboard: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -38,7 +38,9 @@ struct ShowDashboard: AsyncParsableCommand {
     }
     var limit = rlimit(rlim_cur: Self.memoryMax, rlim_max: Self.memoryMax)
     _ = setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
-    let (listen, folder, parent) = (listen, place.folder, exitWith)
+    let listen = listen
+    let folder = place.folder
+    let parent = exitWith
     @Sendable func run(at listen: Endpoint) async throws {
       let server = try StatusServer(
         listen, runFolder: folder, source: RunSource(runFolder: folder))

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import CoordinatorRuntime
-import Domain
-import Store
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdStore
 
 struct ShowInstruction: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -10,7 +10,8 @@ struct ShowInstruction: AsyncParsableCommand {
     abstract: "Show an instruction's history: answers, scores and derived instructions.",
     discussion: """
       The dashboard (`comd dashboard`) shows the same with the image, and can search \
-      instructions by text, task type and difficulty.
+      instructions by text, task type and difficulty. In the run of a task, this shows \
+      the training image with that number.
 
       Example:
         comd show 17 --dir runs/first
@@ -40,14 +41,32 @@ struct ShowInstruction: AsyncParsableCommand {
 
 /// - Parameter images: the image files, where known.
 func text(of story: InstructionHistory, images: [String?] = []) -> String {
+  let lines =
+    story.isTrainingImage
+    ? imageLines(of: story, images: images) : instructionLines(of: story, images: images)
+  // A line in an answer must not look like the judge's scores.
+  return lines.map { $0.replacing("\n", with: "\n  ") }.joined(separator: "\n")
+}
+
+private func fileLines(of story: InstructionHistory, images: [String?]) -> [String] {
+  zip(story.images, images).map { digest, file in "image: \(file ?? digest.hex)" }
+}
+
+private func imageLines(of story: InstructionHistory, images: [String?]) -> [String] {
+  var lines = ["training image \(story.id), \(story.record ?? "")", "", story.question, ""]
+  lines += fileLines(of: story, images: images)
+  lines.append("teacher: \(story.teacher ?? "no answer")")
+  if let label = story.reference { lines.append("label: \(label)") }
+  return lines
+}
+
+private func instructionLines(of story: InstructionHistory, images: [String?]) -> [String] {
   let origin =
     story.record.map { "record \($0)" } ?? "generated in iteration \(story.written ?? 0)"
   var lines = [
     "instruction \(story.id), \(story.task), \(origin)", "", story.prompt ?? story.question, "",
   ]
-  for (digest, file) in zip(story.images, images) {
-    lines.append("image: \(file ?? digest.hex)")
-  }
+  lines += fileLines(of: story, images: images)
   for ancestor in story.ancestors {
     lines.append("derived from instruction \(ancestor.id): \(ancestor.question)")
   }
@@ -67,6 +86,5 @@ func text(of story: InstructionHistory, images: [String?] = []) -> String {
     }
   }
   if story.iterations.isEmpty { lines.append("not judged yet") }
-  // A line in an answer must not look like the judge's scores.
-  return lines.map { $0.replacing("\n", with: "\n  ") }.joined(separator: "\n")
+  return lines
 }

@@ -1,5 +1,5 @@
 import ArgumentParser
-import CoordinatorRuntime
+import ComdCoordinatorRuntime
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -36,7 +36,7 @@ struct Status: AsyncParsableCommand {
   private func show() async throws {
     if !watch {
       let status = try await AdminClient(runFolder: place.folder).status()
-      return try facts.show(status, or: statusPage(status, rows: .max).joined(separator: "\n"))
+      return try facts.show(status, or: statusPage(status).joined(separator: "\n"))
     }
     try await untilStopped { [self] in
       let client = try AdminClient(runFolder: place.folder)

@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
-import Executors
+import ComdExecutors
 import Foundation
-import Kernels
-import Settings
-import Transport
-import WorkerRuntime
+import ComdKernels
+import ComdSettings
+import ComdTransport
+import ComdWorkerRuntime
 
 struct Work: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -91,7 +91,8 @@ struct Work: AsyncParsableCommand {
 
   func run() async throws {
     keepFreedMemory()
-    let (leave, grace) = (Signal(), grace)
+    let leave = Signal()
+    let grace = grace
     let engine = try engine.map { try EngineSettings.load(file: $0) }
     let end = try await untilStopped(
       leaving: {
@@ -148,7 +149,8 @@ struct Work: AsyncParsableCommand {
           try await Task.sleep(for: .seconds(1))
           // An unreadable file is either being written or was removed.
           guard let new = try? AccessFile(reading: access), new != known else { continue }
-          (known.control, known.bulk) = (new.control, new.bulk)
+          known.control = new.control
+          known.bulk = new.bulk
           if new != known { return nil }
           moved.yield(new)
         }

@@ -1,14 +1,14 @@
 import ArgumentParser
 import Comd
-import CoordinatorRuntime
-import Distillation
-import Domain
-import Executors
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdExecutors
 import Foundation
-import RecipeFiles
-import Settings
-import Store
-import WorkerRuntime
+import ComdRecipes
+import ComdSettings
+import ComdStore
+import ComdWorkerRuntime
 
 struct DataCheck: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -35,9 +35,12 @@ struct DataCheck: AsyncParsableCommand {
   func validate() throws { try require("--trial", trial, in: 0...1_000) }
 
   func run() async throws {
-    var settings = try ClusterSettings.load(file: config, inputs: .mustExist)
-    let scratch = try makeScratchFolder("check")
-    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    var settings = try RunSettings.load(file: config, inputs: .mustExist) {
+      terminal.warning("\($0)")
+    }
+    let scratchFolder = try ScratchFolder(for: "check")
+    defer { scratchFolder.remove() }
+    let scratch = scratchFolder.path
     settings = try settings.withModels(
       of: folder ?? (settings.task == nil ? nil : scratch + "/run"), terminal)
     let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
@@ -49,9 +52,9 @@ struct DataCheck: AsyncParsableCommand {
   }
 
   /// Prints the findings first, because the trial is slow.
-  private func check(_ settings: ClusterSettings, scratch: String) async throws -> Found {
+  private func check(_ settings: RunSettings, scratch: String) async throws -> Found {
     let check = try InputCheck(
-      settings, io: settings.recipeIO, runFolder: folder ?? scratch + "/run",
+      settings, runFolder: folder ?? scratch + "/run",
       log: makeQuietLogger("data check"))
     defer { try? check.close() }
     let (inputs, trialInputs) = try await withThrowingTaskGroup(of: Void.self) { group in
@@ -82,10 +85,11 @@ struct DataCheck: AsyncParsableCommand {
   // MARK: - Time estimate
 
   private func estimate(
-    _ settings: ClusterSettings, _ inputs: InputReport, _ trialInputs: TrialInputs,
+    _ settings: RunSettings, _ inputs: InputReport, _ trialInputs: TrialInputs,
     _ check: InputCheck, scratch: String
   ) async throws -> TimeEstimate {
-    let conversations = inputs.trainings.first { $0.name == "stage 1" }?.samples ?? 0
+    let pretraining = inputs.trainings.first { $0.name == InputReport.pretrainingName }
+    let conversations = pretraining?.samples ?? 0
     let batch = settings.pretrain.batch
     let sizes = [1, 3, 12, 48, 192].map { thirds in
       (
@@ -105,7 +109,7 @@ struct DataCheck: AsyncParsableCommand {
         liveLine.show("trial with \(size.questions) instructions: \($0.progressText)")
       }
       let trial = try check.writeTrial(
-        trialInputs, questions: size.questions, conversations: size.conversations,
+        trialInputs, instructions: size.questions, conversations: size.conversations,
         to: folder + "/data")
       _ = try await Run(trying: trial, folder: folder + "/run", reporter)
         .start(.processes(1), threads: defaultThreads())

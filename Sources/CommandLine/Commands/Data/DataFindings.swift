@@ -1,8 +1,9 @@
+import ComdRecipes
 import Comd
-import CoordinatorCore
-import CoordinatorRuntime
-import Distillation
-import WorkerRuntime
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdWorkerRuntime
 
 extension DataCheck {
   /// Everything that the check reports.
@@ -11,9 +12,9 @@ extension DataCheck {
 
     var inputs: InputReport
     var memoryBytes: WorkerMemory?
-    /// Empty if all models run on workers.
+    /// The estimated requests to each endpoint. The list is empty if all models run on workers.
     var servers: [ServerRequests] = []
-    /// For one worker on a machine like this one.
+    /// The estimated time for one worker on a machine like this one.
     var seconds: TimeEstimate?
   }
 }
@@ -98,7 +99,8 @@ extension DataCheck.Found {
   func timeText(iterations: Int) -> String {
     guard let seconds else { return "" }
     func cell(_ range: TimeEstimate.Range, _ workers: Int) -> String {
-      let (from, to) = (range.from / Double(workers), range.to / Double(workers))
+      let from = range.from / Double(workers)
+      let to = range.to / Double(workers)
       return clock(from) == clock(to) ? clock(to) : "\(clock(from)) to \(clock(to))"
     }
     var rows = [("pretraining", seconds.pretraining), ("iteration 1", seconds.firstIteration)]

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import Datasets
-import Domain
-import Evaluation
+import ComdDatasets
+import ComdDomain
+import ComdEvaluation
 import Foundation
 
 struct Evaluate: AsyncParsableCommand {
@@ -108,7 +108,7 @@ struct Evaluate: AsyncParsableCommand {
   }
 
   private func ask(
-    _ path: String, named name: String, _ set: Datasets.EvaluationSet, _ questions: String
+    _ path: String, named name: String, _ set: ComdDatasets.EvaluationSet, _ questions: String
   ) async throws -> [ScoredAnswers] {
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
     let model = try EvaluatedModel(
@@ -209,7 +209,8 @@ func readPredictions(_ file: String) throws -> [String: String] {
         "\(file), line \(index + 1): id (or question_id) and answer (or text) expected"
       )
     }
-    guard answers.updateValue(answer, forKey: name.text) ?? answer == answer else {
+    let earlier = answers.updateValue(answer, forKey: name.text)
+    guard earlier == nil || earlier == answer else {
       throw ComdError.failed(
         "\(file), line \(index + 1): a second, different answer to question \(name.text)")
     }

@@ -1,9 +1,9 @@
 import Comd
-import CoordinatorRuntime
-import Datasets
-import Distillation
-import Domain
-import Evaluation
+import ComdCoordinatorRuntime
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import ComdEvaluation
 import Foundation
 
 /// One model's answers under one scoring method.
@@ -20,7 +20,7 @@ struct ScoredAnswers {
   var replies: [String?]
   var tally: Tally
   var yesNo: YesNoScores?
-  /// Nil unless the benchmark is MME.
+  /// The score by MME's own rule. It is nil for other benchmarks.
   var mmeScore: Double?
   /// The first question as the model was asked it; nil for existing predictions.
   var prompt: BenchmarkPrompt?
@@ -77,7 +77,7 @@ struct EvaluationFacts: Encodable {
   var truncated: Int
   var notes: [String]
 
-  init(_ row: ScoredAnswers, _ set: Datasets.EvaluationSet, name: String, questions: String) {
+  init(_ row: ScoredAnswers, _ set: ComdDatasets.EvaluationSet, name: String, questions: String) {
     mmeScore = row.mmeScore
     metric = metricName(of: set.items)
     exactMatching = row.tally.exactMatching.accuracy
@@ -94,7 +94,9 @@ struct EvaluationFacts: Encodable {
     self.interval = interval.map { [$0.lowerBound, $0.upperBound] } ?? []
     unreadable = row.tally.unreadable.count
     byCategory = row.tally.categories.mapValues(\.accuracy)
-    (f1, saysYes, bothOfPair) = (row.yesNo?.f1, row.yesNo?.yes, row.yesNo?.pairs)
+    f1 = row.yesNo?.f1
+    saysYes = row.yesNo?.yes
+    bothOfPair = row.yesNo?.pairs
   }
 }
 
@@ -102,7 +104,7 @@ struct EvaluationFacts: Encodable {
 ///
 /// - Parameter columns: the paper's table columns for this benchmark; nil if it has none.
 func evaluationText(
-  _ rows: [ScoredAnswers], _ set: Datasets.EvaluationSet, columns: [String]?
+  _ rows: [ScoredAnswers], _ set: ComdDatasets.EvaluationSet, columns: [String]?
 ) -> String {
   let items = set.items
   let count = items.count { $0.rotationOf == nil }
@@ -165,10 +167,13 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
     else { return nil }
     // Equal credits do not make the margin 0: it is at least that of Tango's score interval.
     let items = Double(zip(base.tally.credits, row.tally.credits).count { $0 != nil && $1 != nil })
-    let (mean, margin) = (difference.mean, max(difference.margin, 3.8415 / (items + 3.8415)))
-    let verdict = abs(mean) > margin ? (mean > 0 ? "better" : "worse") : "no clear difference"
+    let mean = difference.mean
+    let zSquared = 3.8415
+    let margin = max(difference.margin, zSquared / (items + zSquared))
+    let direction = mean > 0 ? "better" : "worse"
+    let finding = abs(mean) > margin ? direction : "no clear difference"
     return [
-      label(row), String(format: "%+.1f ± %.1f %%", 100 * mean, 100 * margin), verdict,
+      label(row), String(format: "%+.1f ± %.1f %%", 100 * mean, 100 * margin), finding,
     ]
   }
   return lines.isEmpty

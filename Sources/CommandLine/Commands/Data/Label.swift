@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
-import Executors
+import ComdExecutors
 import Foundation
 import Logging
-import Settings
-import Tasks
+import ComdSettings
+import ComdTasks
 
 struct Label: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -87,25 +87,24 @@ struct Label: AsyncParsableCommand {
 
   func run() async throws {
     let logFile = LogFile()
+    let options = task.options
     let labeling = try Labeling(
-      task.options, agreement: agreement, recall: recallTargets, folder: folder,
+      options, targets: CertificateTargets(agreement: agreement, recall: recallTargets),
+      folder: Labeling.runFolder(named: folder, images: options.images, out: out),
       resultsFrom: others.resultsFrom, out: out, verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
-    let threads = defaultThreads()
     let workers = workers ?? labeling.run.defaultWorkers
+    let placement: PredictionPlan.Placement = cluster.map { .cluster(config: $0) } ?? .thisProcess
     let summary: LabelSummary
     do {
       summary = try await withDashboard(of: labeling.run, allowsOtherPort: true) {
-        if !labeling.hasStudent {
-          _ = try await labeling.run.start(.processes(workers), threads: max(1, threads / workers))
-        }
-        return try await labeling.label(
-          on: cluster.map { .cluster(config: $0) } ?? .thisProcess, threads: threads)
+        try await labeling.label(
+          trainingOn: .processes(workers), predictingOn: placement, threads: defaultThreads())
       }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")
     }
-    if !summary.certificates.allSatisfy(\.isMet) {
+    if !summary.isCertified {
       log("comd: the target is not reached", .warning)
     }
     try facts.show(summary, or: summary.text(out: out))

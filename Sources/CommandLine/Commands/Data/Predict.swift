@@ -1,7 +1,7 @@
 import ArgumentParser
 import Comd
 import Foundation
-import Tasks
+import ComdTasks
 
 struct Predict: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -61,7 +61,8 @@ struct Predict: AsyncParsableCommand {
     request.task = try ImageTask(
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
       maxTokens: asked.maxTokens)
-    (request.maxTokens, request.calibrates) = (asked.maxTokens, asked.calibration)
+    request.maxTokens = asked.maxTokens
+    request.calibrates = asked.calibration
     request.maxRequests = teacher.maxTeacherRequests
     request.imageOptions = asked.imageOptions
     request.files = (images, out)

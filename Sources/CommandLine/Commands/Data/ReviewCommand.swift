@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
-import Dashboard
-import Executors
+import ComdDashboard
+import ComdExecutors
 import Foundation
-import Settings
+import ComdSettings
 
 struct ReviewCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -45,13 +45,15 @@ struct ReviewCommand: AsyncParsableCommand {
 
   func run() async throws {
     let session = try ReviewSession(run: folder, terminal)
+    defer { session.close() }
     let server = try StatusServer(listen, runFolder: folder, source: RunSource(runFolder: folder)) {
       do { return try await session.answer($0, body: $1) } catch ComdError.invalidInput(let reason)
       {
         throw StatusServer.BadRequest(reason)
       }
     }
-    let (teacher, limit) = (teacher.map { endpoint.teacher($0, "--teacher") }, maxTeacherRequests)
+    let teacher = teacher.map { endpoint.teacher($0, "--teacher") }
+    let limit = maxTeacherRequests
     log("Open this address in a browser. Decisions are saved at once; Ctrl-C ends the review.")
     do {
       try await untilStopped {

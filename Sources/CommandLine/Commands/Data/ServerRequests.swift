@@ -1,9 +1,10 @@
+import ComdRecipes
 import Comd
-import CoordinatorRuntime
-import Distillation
-import Domain
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
 import Foundation
-import Settings
+import ComdSettings
 
 /// The estimated requests of a run to a model's endpoint, assuming that each iteration adds the
 /// minimum number of new instructions.
@@ -11,15 +12,15 @@ struct ServerRequests: Encodable {
   var role: String
   var model: String
   var requests: Int
-  /// Counted with the student's tokenizer, including image tokens.
+  /// The tokens of all prompts, including image tokens, as the student's tokenizer counts them.
   var promptTokens: Int
-  /// Assumes that every reply reaches the token limit.
+  /// The tokens of all replies, if every one reaches the token limit.
   var replyTokensMax: Int
-  /// Based on the prices in the settings.
+  /// The cost of those tokens at the prices in the settings.
   var costMax: Double?
 
   /// One estimate for each role that is served by an endpoint.
-  static func all(_ settings: ClusterSettings, _ inputs: InputReport) -> [ServerRequests] {
+  static func all(_ settings: RunSettings, _ inputs: InputReport) -> [ServerRequests] {
     let method = settings.loopMethod(for: inputs)
     let evaluated = inputs.sources.filter { source in
       settings.evaluate.contains { $0.path == source.file }
@@ -35,7 +36,8 @@ struct ServerRequests: Encodable {
     let new =
       method.minNewInstructions == 0 && method.maxTeacherRequests == nil
       ? inputs.questions * max(0, method.iterations - 1) : all - min(all, inputs.questions)
-    let (answers, first) = (all + inputs.validation + evaluated, inputs.firstInstructions ?? 0)
+    let answers = all + inputs.validation + evaluated
+    let first = inputs.firstInstructions ?? 0
     let judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
     let limits = settings.maxTokens
     let asked: [(role: ModelRole, requests: Int, replyTokens: Int)] = [
@@ -68,9 +70,9 @@ struct ServerRequests: Encodable {
   }
 }
 
-extension ClusterSettings {
+extension RunSettings {
   /// The method for estimates. A task is estimated as one iteration on all its training images.
-  func loopMethod(for inputs: InputReport) -> Distillation.Method {
+  func loopMethod(for inputs: InputReport) -> ComdDistillation.Method {
     var method = method
     method.maxTeacherRequests = inputs.requestsForTraining
     if task != nil { method.iterations = 1 }

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import Formats
-import ModelTypes
-import Transformer
+import ComdFormats
+import ComdModelTypes
+import ComdTransformer
 
 struct Assemble: ParsableCommand {
   enum Projection: String, CaseIterable, ExpressibleByArgument {

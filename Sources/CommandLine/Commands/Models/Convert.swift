@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
-import Formats
+import ComdFormats
 import Foundation
-import Tasks
-import Transformer
+import ComdTasks
+import ComdTransformer
 
 /// The dtype of stored weights.
 enum StoredAs: String, CaseIterable, ExpressibleByArgument {

@@ -1,12 +1,13 @@
+import ComdRecipes
 import ArgumentParser
-import BlobStore
+import ComdBlobStore
 import Comd
-import CoordinatorRuntime
-import Domain
+import ComdCoordinatorRuntime
+import ComdDomain
 import Foundation
-import Store
-import Transformer
-import WorkerRuntime
+import ComdStore
+import ComdTransformer
+import ComdWorkerRuntime
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -92,8 +93,9 @@ struct Export: ParsableCommand {
         "\(plan.training) is over: its student is in \(dir)/students, or will be at the run's end")
     }
     let blobs = view.blobs
-    let scratch = try makeScratchFolder("export")
-    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    let scratchFolder = try ScratchFolder(for: "export")
+    defer { scratchFolder.remove() }
+    let scratch = scratchFolder.path
     func folder(ofStudent digest: Digest) throws -> String {
       try blobs.materialize(
         ModelManifest(parsing: blobs.read(digest)), at: scratch + "/student", as: .references)
@@ -109,7 +111,7 @@ struct Export: ParsableCommand {
       let isStored = try ModelManifest(parsing: blobs.read(plan.model)).files
         .allSatisfy { blobs.has($0.sha256) }
       let base = try isStored ? folder(ofStudent: plan.model) : ModelSource.path(of: base, terminal)
-      student = try WorkerRuntime.student(of: plan, at: checkpoint, base: base) {
+      student = try ComdWorkerRuntime.student(of: plan, at: checkpoint, base: base) {
         try blobs.read($0)
       }
       step = checkpoint.step

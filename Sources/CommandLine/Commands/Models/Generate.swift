@@ -1,16 +1,16 @@
 import ArgumentParser
-import BlobStore
-import ChatTemplates
+import ComdBlobStore
+import ComdChatTemplates
 package import Comd
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Inference
-import JSON
+import ComdInference
+import ComdJSON
 import Logging
-import PromptEncoding
-import Schemas
-import Transformer
+import ComdPromptEncoding
+import ComdSchemas
+import ComdTransformer
 
 struct Generate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -59,13 +59,13 @@ struct Generate: AsyncParsableCommand {
 
   func run() async throws {
     let form = try schema.map { ReplyForm.json(schema: try readSchema($0)) } ?? .text
-    let (path, options) = (try model.path, computing.options)
+    let path = try model.path
+    let options = computing.options
     let backend = try LocalBackend(
       loading: path, options.precision(of: path, terminal), on: options.compute(),
       limits: GenerationLimits(batchMax: 1), implying: raw ? .bosAndEOS : .eos)
-    let (tokenizer, images) = (
-      backend.encoder.tokenizer, try [image].compactMap(\.self).map { try InputImage(file: $0) }
-    )
+    let tokenizer = backend.encoder.tokenizer
+    let images = try [image].compactMap(\.self).map { try InputImage(file: $0) }
     var request = GenerationRequest(
       model: try Digest(ofModelAt: path),
       prompt: Prompt(images.map { .image($0.digest) } + [.text(prompt)]),
@@ -81,7 +81,7 @@ struct Generate: AsyncParsableCommand {
     if schema != nil, result.stop != .stopToken {
       log("comd: the token limit was reached, so comd completed the document", .warning)
     }
-    // With its reasoning, unlike `result.text`.
+    // Unlike `result.text`, this text includes the reasoning.
     let text = tokenizer.decode(result.tokens)
     guard facts.json else { return printAnswer(text) }
     try printJSON(

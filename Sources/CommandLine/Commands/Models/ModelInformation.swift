@@ -1,12 +1,12 @@
 import ArgumentParser
 import Comd
-import Domain
-import Formats
+import ComdDomain
+import ComdFormats
 import Foundation
-import Kernels
-import ModelTypes
-import Transformer
-import WorkerRuntime
+import ComdKernels
+import ComdModelTypes
+import ComdTransformer
+import ComdWorkerRuntime
 
 struct ModelInformation: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -148,7 +148,8 @@ struct ModelFacts: Encodable {
     var workers: [Share]
 
     init(_ trained: String, rows: Int, _ memory: TrainingMemory) {
-      (self.trained, self.rows) = (trained, rows)
+      self.trained = trained
+      self.rows = rows
       weightBytes = memory.weights
       packedBytes = memory.packed
       activationBytes = memory.activations
@@ -169,7 +170,7 @@ struct ModelFacts: Encodable {
   var vocabulary: Int
   var context: Int
   var imageTokens: Int
-  /// For an image with the most tiles: in total, and in the vision encoder alone.
+  /// The cost of an image with the most tiles, in total and in the vision encoder alone.
   var imageGflop: Double?
   var encoderGflop: Double?
   var keyValueBytesPerToken: Int
@@ -199,7 +200,8 @@ struct ModelFacts: Encodable {
     keyValueBytesPerToken =
       outline.keyValueBytes(
         sequences: 1, positions: 64, limits: GenerationLimits(pageRows: 64)) / 64
-    (self.generation, self.training) = (generation, training)
+    self.generation = generation
+    self.training = training
     self.hasTokenizer = hasTokenizer
   }
 

@@ -1,9 +1,9 @@
 public import ArgumentParser
 package import Comd
-package import Domain
-import Executors
+package import ComdDomain
+import ComdExecutors
 import Foundation
-import Settings
+import ComdSettings
 
 /// Threading and precision options.
 package struct ComputeOptions: ParsableArguments {
@@ -33,7 +33,7 @@ extension Precision: ExpressibleByArgument {}
 
 /// The value of `--precision`.
 struct RequestedPrecision {
-  /// Nil for auto.
+  /// The precision that the user has chosen, or nil for `auto`.
   var precision: Precision?
 }
 

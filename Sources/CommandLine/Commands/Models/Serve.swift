@@ -1,13 +1,13 @@
 import ArgumentParser
-import BlobStore
-import ChatServer
-import ChatTemplates
+import ComdBlobStore
+import ComdChatServer
+import ComdChatTemplates
 import Comd
-import Domain
+import ComdDomain
 import Foundation
-import Inference
-import Tasks
-import Transformer
+import ComdInference
+import ComdTasks
+import ComdTransformer
 
 struct Serve: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -90,7 +90,8 @@ struct Serve: AsyncParsableCommand {
     let name =
       name ?? hubName(model)?.repository
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
-    let (address, chat) = (host == "all" ? nil : host, backend as? LocalBackend)
+    let address = host == "all" ? nil : host
+    let chat = backend as? LocalBackend
     let task = predictor.map { ServedTask($0, isStrict: chat == nil || $0.hasFallback) }
     let server: ChatServer
     if let chat {

@@ -1,9 +1,9 @@
-import BlobStore
+import ComdBlobStore
 import Comd
-import Domain
+import ComdDomain
 import Foundation
-import JSON
-import Tasks
+import ComdJSON
+import ComdTasks
 
 /// `comd serve --stdio`: answers a student's task over standard input and output, for the process
 /// that started it. The Python module's `load` uses it.
@@ -81,10 +81,11 @@ private struct StandardInput {
     var bytes: Int?
   }
 
-  private static let (headerBytesMax, imageBytesMax) = (64 << 10, 1 << 30)
+  private static let headerBytesMax = 64 << 10
+  private static let imageBytesMax = 1 << 30
   private var buffer: [UInt8] = []
 
-  /// Nil at the end of the input.
+  /// Reads the next request, and returns nil at the end of the input.
   mutating func next() throws -> StreamRequest? {
     let newline = UInt8(ascii: "\n")
     while !buffer.contains(newline), buffer.count < Self.headerBytesMax, fill() {}

@@ -1,4 +1,4 @@
-public import Shapes
+public import ComdShapes
 public import ArgumentParser
 
 struct ShapesCommand: ParsableCommand {

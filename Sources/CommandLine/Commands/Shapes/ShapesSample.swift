@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import Shapes
+import ComdShapes
 
 struct ShapesSample: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import Shapes
+import ComdShapes
 
 struct ShapesTutorial: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
-public import Domain
+public import ComdDomain
 
 /// Selects the results that a second worker must confirm. The selection depends on the seed and the
 /// request's address, so it survives restarts. Workers do not get the seed and cannot predict it.
-public struct Verification: Hashable, Codable, Sendable {
+public struct Verification: Hashable, Sendable {
   /// From 0 to 1.
   public var share: Double
   public var seed: UInt64
@@ -62,7 +62,7 @@ extension JobBoard {
   func mustBeConfirmed(_ entry: Entry) -> Bool {
     if !entry.unconfirmed.isEmpty { return true }
     guard let verification, !hasExternalEngine else { return false }
-    return !entry.job.purpose.isFineTuning && !servers.isServed(entry.job.request.model)
+    return !entry.job.request.isFineTuning && !servers.isServed(entry.job.request.model)
       && verification.draws(entry.job.address)
   }
 

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // How jobs end.
 
@@ -35,12 +35,14 @@ extension JobBoard {
     _ entry: Entry, _ report: JobReport, from worker: WorkerID, at now: Moment,
     _ effects: inout Effects
   ) {
-    trials[entry.job.request.model, default: ModelTrials()].worked(on: worker)
+    let model = entry.job.request.model
+    if trials[model]?.hasWorked != true { effects.persist(.modelWorked(model)) }
+    trials[model, default: ModelTrials()].worked(on: worker)
     for lease in leases(of: report.job)
     where lease.worker == worker && lease.attempt == report.attempt {
       took(now - lease.since, entry.job, on: worker)
     }
-    if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
+    if entry.job.request.isFineTuning { trainersLost.remove(worker.name) }
     if mustBeConfirmed(entry), case .success(let result) = report.outcome,
       !confirm(result, report, from: worker, &effects)
     {
@@ -58,7 +60,7 @@ extension JobBoard {
       effects.send(lease.worker, .cancel([report.job]))
     }
     finish(report.job)
-    effects.settled.append(SettledJob(entry.job.purpose, report.outcome))
+    effects.settled.append(EndedJob(entry.job, report.outcome))
     for follower in entry.followers { reuse(follower, report.outcome, &effects) }
   }
 
@@ -179,7 +181,7 @@ extension JobBoard {
     effects.persist(.reused(id, address: entry.job.address))
     counts.reused += 1
     finish(id)
-    effects.settled.append(SettledJob(entry.job.purpose, outcome))
+    effects.settled.append(EndedJob(entry.job, outcome))
     for follower in entry.followers { reuse(follower, outcome, &effects) }
   }
 
@@ -187,17 +189,28 @@ extension JobBoard {
   mutating func quarantine(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
     guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { return }
     effects.persist(.quarantined(id))
-    effects.note(.quarantined(id, entry.job.purpose, reason))
+    effects.note(.quarantined(id, subject: text(of: entry.job), reason))
     counts.quarantined += 1
     quarantined += 1
     settle(id)
     entries[id]?.state = .quarantined(reason)
     entries[id]?.followers = []
-    effects.settled.append(SettledJob(purpose: entry.job.purpose, quarantined: id))
+    effects.settled.append(EndedJob(entry.job, nil))
     for follower in entry.followers { quarantine(follower, .sameRequest(as: id), &effects) }
   }
 
-  /// Removes a job that has its result.
+  /// Ends the jobs that are still unfinished, because the recipe no longer needs them.
+  mutating func discardUnfinished(_ effects: inout Effects) {
+    guard !isSettled else { return }
+    for (id, entry) in entries.sorted(by: { $0.key < $1.key }) {
+      if case .quarantined = entry.state { continue }
+      effects.persist(.discarded(id))
+      for worker in entry.holders { effects.send(worker, .cancel([id])) }
+      finish(id)
+    }
+  }
+
+  /// Removes a job that has ended.
   private mutating func finish(_ id: JobID) {
     settle(id)
     guard let entry = entries.removeValue(forKey: id) else { return }
@@ -253,12 +266,10 @@ extension JobBoard {
   /// without an answer are requested again.
   ///
   /// - Parameter ended: the number of further jobs, which have results.
-  /// - Returns: the jobs that had been quarantined, in id order.
   mutating func restore(
     _ jobs: [RestoredJob], ended: Int, lookUp: Bool, at now: Moment, _ effects: inout Effects
-  ) -> [SettledJob] {
+  ) {
     counts.settled += ended
-    var settled: [SettledJob] = []
     var queries: [AddressQuery] = []
     for restored in jobs {
       let job = restored.job
@@ -271,13 +282,12 @@ extension JobBoard {
       entries[job.id] = entry
       counts.unsettled += 1
       switch restored.state {
-      case .quarantined where !job.purpose.isFineTuning:
+      case .quarantined where !job.request.isFineTuning:
         settle(job.id)
         quarantined += 1
         entries[job.id]?.state = .quarantined(.failures(entry.failures, nil))
-        settled.append(SettledJob(purpose: job.purpose, text: nil))
       case .leased(let worker)
-      where !servers.isServed(job.request.model) || job.purpose.isFineTuning:
+      where !servers.isServed(job.request.model) || job.request.isFineTuning:
         hold(job.id, worker, attempt: restored.givenTo.count, at: now)
       case .open, .leased, .quarantined:
         // Endpoint workers exit with the coordinator. If only the state machine restarted, the
@@ -293,6 +303,5 @@ extension JobBoard {
       if byAddress[job.address] == nil { byAddress[job.address] = job.id }
     }
     if !queries.isEmpty { effects.request(.lookUp(queries)) }
-    return settled
   }
 }

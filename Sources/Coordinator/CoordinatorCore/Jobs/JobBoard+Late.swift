@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Stragglers: jobs that take longer than usual.
 
@@ -20,7 +20,7 @@ extension JobBoard {
   /// The upper bound of a job's usual duration on this worker; nil if not known yet.
   func usual(_ job: Job, on worker: WorkerID) -> Duration? {
     // Each fine-tuning job has different samples.
-    if hasExternalEngine || job.purpose.isFineTuning { return nil }
+    if hasExternalEngine || job.request.isFineTuning { return nil }
     return usualPerToken(of: job.request.model, on: worker.name)
       .map { $0 * max(job.request.maxTokens, 1) }
   }

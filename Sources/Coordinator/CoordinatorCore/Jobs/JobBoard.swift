@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The number of jobs in each state, and of events since the coordinator started.
 struct JobCounts: Hashable, Sendable {
@@ -288,7 +288,7 @@ struct JobBoard: Sendable {
     let jobs = held(by: worker)
     for id in jobs where isLoss {
       guard let lease = held[worker]?[id], lease.listed else { continue }
-      if entries[id]?.job.purpose.isFineTuning == true {
+      if entries[id]?.job.request.isFineTuning == true {
         // Do not wait for a worker that is lost during fine-tuning twice without a success in
         // between.
         if trainersLost.insert(worker.name).inserted { fineTuningHome = (worker.name, nil) }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 import HeapModule
 
 /// The queue of jobs that wait for a worker, indexed so that picking one needs no scan.

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Distinguishes transient failures from permanent ones. It records the failures of one task that
 /// several workers try: a training run, or the jobs of a model.
@@ -113,7 +113,7 @@ struct ModelTrials: Sendable {
     case .blobUnavailable, .modelUnusable, .outOfMemory, .machineFault: break
     }
     // A failed fine-tuning command would not do better with other samples.
-    if !job.purpose.isFineTuning, let alone = trusted[worker], alone == nil || alone == job.id {
+    if !job.request.isFineTuning, let alone = trusted[worker], alone == nil || alone == job.id {
       trusted[worker] = .some(job.id)
       return true
     }

@@ -1,18 +1,26 @@
-public import Distillation
-public import Domain
+public import ComdDomain
 
 /// An input to the run's state machine.
 ///
-/// The process turns messages, timers, results of its own work and commands into events. It passes
-/// them on one at a time, each with the moment at which it happened.
+/// The process turns messages, timers, commands and the recipe's calls into events. It passes them
+/// on one at a time, each with the moment at which it happened.
 public enum Event: Hashable, Sendable {
-  /// Models and data have been read and stored. The run does not proceed before this event, which
-  /// is also sent after a restart.
+  // From the recipe.
+
+  /// The recipe enters a phase. No job is handed out before the first such event.
   ///
-  /// `pool` is the imported pool, with ids from 1 without gaps. It is ignored after a restart, when
-  /// the restored run already has its instructions. It is empty if `RunInput.bootstrap` is set;
-  /// then a second such event answers `Request.importInstructions`.
-  case prepared(RunInput, pool: [Instruction])
+  /// After a restart, the stored jobs continue if this is the stored phase and `keepsJobs` is true.
+  /// In every other case, unfinished jobs are discarded.
+  case phaseBegan(RunPhase, keepsJobs: Bool = true)
+  /// New requests, which may be none, and what is still to come. Each of the requests is answered
+  /// by `Request.deliver`.
+  case submitted([LabeledRequest], JobOutlook)
+  /// Runs a training plan, or continues the stored plan with its id. It is answered by
+  /// `Request.deliverStudent`. A plan without steps ends at once, with its own model.
+  case trainingRequested(TrainingPlan)
+
+  // From workers, the clock and the operator.
+
   /// A message. The transport has verified that the key belongs to the sender's name.
   case received(WorkerMessage, from: WorkerID)
   /// A worker's connection has ended. All messages received on it have already been delivered.
@@ -20,24 +28,75 @@ public enum Event: Hashable, Sendable {
   /// Time has passed. The process sends this at least every `timing.tickEvery`, because time limits
   /// are checked only when an event arrives.
   case tick
+  case command(Command)
+
+  // From the store.
+
   /// The answer to `Request.lookUp`. Jobs that are missing in `found` have no known result.
   case lookedUp(asked: [JobID], found: [KnownResult])
   /// The answer to `Request.recall`; not sent for a job without a result.
   case recalled(JobReport, from: WorkerID, AcceptedResult)
-  /// The answer to `Request.buildDataset`. `dataset` is the blob with the encoded samples. Without
-  /// samples, the run fails. `classifier` is the student that probing has left, from which training
-  /// starts.
-  case datasetBuilt(TrainingID, dataset: Digest, samples: Int, classifier: Digest? = nil)
-  /// The answer to `Request.probe`: the features that it needs next, or nil if it has finished.
-  case probed(iteration: Int, needs: FeatureJobs?)
-  /// Also an answer to `Request.probe`: before a classifier is stored, the teacher is to answer
-  /// these of the `RequestPlan`'s candidates.
-  case selected(iteration: Int, candidates: [Int])
   /// The answer to `Request.writeManifest`.
   case manifestWritten(TrainingID, TrainingCheckpoint)
-  /// The answer to `Request.scoreEvaluation`.
-  case evaluationScored(EvaluationScore)
-  case command(Command)
+}
+
+/// A recipe's request, from which the state machine makes a job.
+public struct LabeledRequest: Hashable, Sendable {
+  public var label: JobLabel
+  public var request: GenerationRequest
+  /// SHA-256 of the request's canonical bytes.
+  public var address: Digest
+
+  public init(_ label: JobLabel, _ request: GenerationRequest, address: Digest) {
+    self.label = label
+    self.request = request
+    self.address = address
+  }
+}
+
+/// What a recipe has not submitted yet. It submits a window of requests at a time, so that a phase
+/// with millions of them does not fill the memory.
+public struct JobOutlook: Hashable, Sendable {
+  /// The requests that only wait for room in the window.
+  public var unsubmitted: Int
+  /// The expected number of further requests, which depend on results that have not arrived.
+  public var dependent: Int
+  /// Whether any number of jobs may be quarantined. Otherwise too many abort the run.
+  public var toleratesFailures: Bool
+  /// The names of the job arrays that have work left. When one is done, the rate is measured anew,
+  /// because one model's rate says nothing about another's.
+  public var activeArrays: Set<String>
+
+  public init(
+    unsubmitted: Int = 0, dependent: Int = 0, toleratesFailures: Bool = false,
+    activeArrays: Set<String> = []
+  ) {
+    self.unsubmitted = unsubmitted
+    self.dependent = dependent
+    self.toleratesFailures = toleratesFailures
+    self.activeArrays = activeArrays
+  }
+
+  /// Until the recipe has said how many jobs a phase has, no number of failures is too large.
+  static let unknown = JobOutlook(toleratesFailures: true)
+
+  var toCome: Int { unsubmitted + dependent }
+}
+
+/// A job that has got its result, or was quarantined.
+public struct EndedJob: Hashable, Sendable {
+  public var id: JobID
+  public var label: JobLabel
+  public var address: Digest
+  /// Nil if the job was quarantined.
+  public var outcome: JobOutcome?
+
+  public init(_ job: Job, _ outcome: JobOutcome?) {
+    id = job.id
+    label = job.label
+    address = job.address
+    self.outcome = outcome
+  }
 }
 
 /// A result from earlier in this run, or from another run.
@@ -81,28 +140,18 @@ public enum Request: Hashable, Sendable {
   /// A worker reported a job that already has a result: read that result from the store. Answered
   /// by `.recalled`.
   case recall(JobReport, from: WorkerID)
-  /// Save the admitted first instructions as the instructions file, unless it exists, read the
-  /// inputs again, and answer with `.prepared`.
-  case importInstructions([FirstDecision])
-  /// Build the training data from the store (`pretraining`: the filtered captions; fine-tuning `i`:
-  /// the instructions of tuning pool `i` with their accepted teacher answers, in id order), store
-  /// it as a blob, and answer with `.datasetBuilt`.
-  case buildDataset(TrainingID)
-  /// Choose a classifier's encoder and fit its heads, as far as the stored features allow, and
-  /// answer with `.probed`. No worker could compute the features of the `failed` images.
-  case probe(iteration: Int, failed: Set<Digest>)
   /// All shards of a checkpoint are stored: store its manifest, which names them, and answer with
   /// `.manifestWritten`.
   case writeManifest(TrainingID, step: Int, [SavedShard])
-  /// All answers of this subject to this set are in the store: score them.
-  case scoreEvaluation(EvaluationSubject, set: Int, iteration: Int)
-  /// The run is over and its phase is durable: write the report, tell the workers, stop.
-  case finish(Completion)
+  /// Give these jobs to the recipe. Their results are durable.
+  case deliver([EndedJob])
+  /// Give the recipe the student of the training run that it has requested.
+  case deliverStudent(TrainingExport)
   /// The run cannot continue: report the reason and stop, as if the operator had asked for it. No
   /// effects follow this one.
   case fail(RunFailure)
-  /// The store was rolled back to an earlier phase: continue with a new state machine restored from
-  /// it, as after a restart. No effects follow this one.
+  /// A worker was faulty, and the store may have retracted results. Continue with a new state
+  /// machine that is restored from it, and run the recipe from the top. No effects follow this one.
   case startAgain
 }
 

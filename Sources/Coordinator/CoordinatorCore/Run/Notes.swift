@@ -1,5 +1,4 @@
-public import Distillation
-public import Domain
+public import ComdDomain
 
 /// An event for the operator's log, with its reason.
 public enum Note: Hashable, Sendable, CustomStringConvertible {
@@ -14,7 +13,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// The coordinator's own loop was stalled, so this time does not count as silence of workers.
   case observerStalled(Duration)
   case failed(JobID, on: WorkerID, JobFailure)
-  case quarantined(JobID, JobKind, QuarantineReason)
+  case quarantined(JobID, subject: String, QuarantineReason)
   /// A late job was given to a second worker as well.
   case speculated(JobID, on: WorkerID, beside: WorkerID, after: Duration)
   /// A worker is alive, but has held a job for far longer than is usual there.
@@ -45,13 +44,6 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// The validation loss after an epoch, from 1, in nats a token.
   case validated(TrainingID, epoch: Int, loss: Double, stops: Bool)
   case phase(RunPhase)
-  /// This many of the teacher's first answers were truncated at the token limit.
-  case answersTruncated(Int, of: Int)
-  case judgeChecked(JudgeTrial.Outcome)
-  /// This many of the student's answers to candidates came without logprobs.
-  case marginsUnknown(Int, of: Int)
-  /// This many of the augmentor's replies were rejected; `isStopped` if they were its pilot.
-  case proposalsUnusable(Int, of: Int, isStopped: Bool)
   /// The run is aborted.
   case aborted(RunFailure)
 
@@ -60,10 +52,9 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
-      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .marginsUnknown,
-      .proposalsUnusable, .aborted:
+      .trainingFailed, .slowMember, .unreachable,
+      .aborted:
       true
-    case .judgeChecked(let outcome): outcome.used != outcome.configured
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .validated, .phase:
       false
@@ -84,8 +75,8 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .observerStalled(let stall): "the coordinator itself stalled for \(text(of: stall))"
     case .failed(let job, let worker, let failure):
       "\(job) failed on \(worker): \(failure)"
-    case .quarantined(let job, let kind, let reason):
-      "\(job), \(text(of: kind)), is quarantined: \(reason)"
+    case .quarantined(let job, let subject, let reason):
+      "\(job) (\(subject)) is quarantined: \(reason)"
     case .speculated(let job, let worker, let first, let time):
       "\(job) has been running on \(first) for \(text(of: time)); also sent to \(worker)"
     case .stuck(let job, let worker, let time, let usual):
@@ -124,17 +115,6 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
         + (excess > 0.005
           ? "; \(Int((excess * 100).rounded())) % more traffic than with even sharding" : "")
     case .phase(let phase): "phase: \(phase.title)"
-    case .answersTruncated(let count, let all):
-      "\(count) of the teacher's first \(all) answers were truncated. For complete answers, stop "
-        + "this run, raise `max_new_tokens.answer`, and start a new run"
-    case .judgeChecked(let outcome): outcome.description
-    case .marginsUnknown(let count, let all):
-      "\(count) of the student's \(all) answers to candidates are empty or have no logprobs, so "
-        + "they are selected last, at random. `method.selection: random` saves this work"
-    case .proposalsUnusable(let count, let all, let isStopped):
-      "\(count) of the augmentor's \(all) replies are malformed or near-duplicates"
-        + (isStopped ? ", so it gets no more requests" : "")
-        + ". Try a stronger `models.augmentor`, or your own augmentor.txt in the `prompts` folder"
     case .aborted(let failure): "aborting the run: \(failure)"
     }
   }

@@ -1,5 +1,4 @@
-public import Distillation
-public import Domain
+public import ComdDomain
 
 /// A worker that could not do its part, and why.
 public struct WorkerFailure: Hashable, Sendable {
@@ -10,12 +9,36 @@ public struct WorkerFailure: Hashable, Sendable {
 /// A job that was quarantined.
 public struct QuarantinedJob: Hashable, Sendable, CustomStringConvertible {
   public var job: JobID
-  /// The record that it is about, if that was read from a file.
+  public var label: JobLabel
+  /// The record that it is about, if that was read from a file. Only the recipe knows it.
   public var record: String?
   public var reason: QuarantineReason
 
+  public init(job: JobID, label: JobLabel, reason: QuarantineReason) {
+    self.job = job
+    self.label = label
+    self.reason = reason
+  }
+
   public var description: String {
     "\(job)" + (record.map { " (record \($0))" } ?? "") + ": \(reason)"
+  }
+}
+
+/// How the jobs of a phase have ended so far.
+public struct PhaseSummary: Hashable, Sendable {
+  public var phase: RunPhase
+  /// The jobs that have got a result or were quarantined.
+  public var ended: Int
+  public var quarantined: Int
+  /// The first ten of the quarantined jobs.
+  public var firstQuarantined: [QuarantinedJob]
+
+  public init(phase: RunPhase, ended: Int, quarantined: Int, firstQuarantined: [QuarantinedJob]) {
+    self.phase = phase
+    self.ended = ended
+    self.quarantined = quarantined
+    self.firstQuarantined = firstQuarantined
   }
 }
 
@@ -28,14 +51,10 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   case notFinite(TrainingID, step: Int, loss: Double)
   /// No worker can run inference with this model.
   case model(Digest, RunPhase, [WorkerFailure])
-  /// More jobs of a phase were quarantined than the settings allow; `first`: some of them.
-  case badRecords(RunPhase, count: Int, of: Int, allowed: Int, first: [QuarantinedJob])
-  /// No job of a phase produced a usable result; `first`: some that were quarantined.
-  case noUsableResults(RunPhase, jobs: Int, quarantined: Int, first: [QuarantinedJob])
-  /// Every reply to a request for a first instruction was rejected.
-  case noInstructions(replies: Int, usable: Int = 0, example: FirstDecision?)
-  /// A training run has no samples.
-  case noSamples(TrainingID)
+  /// More jobs of a phase were quarantined than the settings allow.
+  case tooManyQuarantined(PhaseSummary, jobs: Int, allowed: Int)
+  /// No job of a phase has produced a usable result. `advice` says why, if some did succeed.
+  case noUsableResults(PhaseSummary, advice: String = "")
 
   public var description: String {
     switch self {
@@ -49,27 +68,13 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
     case .model(let model, let phase, let failures):
       "\(phase.title) cannot continue: model \(model) fails on \(text(of: failures)). Fix the "
         + "error and rerun the command to resume"
-    case .badRecords(let phase, let count, let all, let allowed, let first):
-      "\(phase.title): \(count) of \(all) jobs were quarantined; at most \(allowed) are allowed. "
-        + list(first, of: count)
-    case .noUsableResults(let phase, let jobs, let quarantined, let first):
-      // Only in an assessment can jobs succeed and still be unusable.
-      "\(phase.title) has no usable results: \(quarantined) of \(jobs) jobs were quarantined. "
-        + (quarantined == jobs
-          ? ""
-          : "No reply of the judge contains scores. Start a new run with a larger `models.judge`, "
-            + "or with `method.scores: agreement`, which needs no judge. ")
-        + list(first, of: quarantined)
-    case .noInstructions(let replies, let usable, let example):
-      (usable == 0
-        ? "none of the teacher's \(replies) replies is a usable instruction"
-        : "\(replies - usable) of the teacher's first \(replies) instructions are unusable")
-        + (example.map { " (the first: \($0))" } ?? "")
-        + ". Start a new run with another teacher, a larger `max_new_tokens.instruction` or your "
-        + "own \(PromptRole.bootstrap.fileName) in the `prompts` folder, or write the file "
-        + "`data.instructions` yourself and rerun the command to resume"
-    case .noSamples(let training):
-      "\(training) has no samples to train on: all of its records were skipped (see the log)"
+    case .tooManyQuarantined(let summary, let jobs, let allowed):
+      "\(summary.phase.title): \(summary.quarantined) of \(jobs) jobs were quarantined; at most "
+        + "\(allowed) are allowed. " + list(summary.firstQuarantined, of: summary.quarantined)
+    case .noUsableResults(let summary, let advice):
+      "\(summary.phase.title) has no usable results: \(summary.quarantined) of \(summary.ended) "
+        + "jobs were quarantined. " + advice
+        + list(summary.firstQuarantined, of: summary.quarantined)
     }
   }
 }

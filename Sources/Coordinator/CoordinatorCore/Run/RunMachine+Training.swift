@@ -1,110 +1,53 @@
-import Distillation
-import Domain
+import ComdDomain
 
-// The two phases that make the next student: probing and training.
+// Runs a training plan: on all workers with data parallelism, or as one job for an external
+// trainer.
+
+extension JobArray {
+  /// Indexed by `TrainingID.iteration`.
+  static let externalTraining = JobArray("external training", role: .student)
+}
 
 extension RunMachine {
   /// Whether stopping now would waste training. In a paused run, this ends with a checkpoint.
-  package var isTrainingBusy: Bool { !state.trainingDone && training?.isBusy == true }
+  package var isTrainingBusy: Bool { training?.isBusy == true }
 
-  /// Asks the process what to do next, once the features that it has asked for are stored.
-  ///
-  /// - Returns: whether it has fitted the classifier.
-  mutating func continueProbing(_ iteration: Int, _ effects: inout Effects) -> Bool {
-    if !state.probing.isDone, !state.probing.isAwaited {
-      state.probing.isAwaited = true
-      effects.request(.probe(iteration: iteration, failed: state.probing.failed))
-    }
-    return state.probing.isDone
+  /// Whether this training run has finished, or its results were retracted.
+  func isOver(_ id: TrainingID) -> Bool {
+    phase == .finished || trainings[id]?.isVoid == true || trainings[id]?.export != nil
   }
 
-  mutating func probed(_ iteration: Int, _ needs: FeatureJobs?) {
-    guard state.phase == .probing(iteration: iteration), state.probing.isAwaited else { return }
-    (state.probing.isAwaited, state.probing.isDone) = (false, needs == nil)
-    guard var jobs = needs else { return }
-    enqueueBacklog(
-      jobs.images.map { .features(image: $0, encoder: jobs.encoder, iteration: iteration) })
-    jobs.images = []
-    state.probing.jobs = jobs
-    // Encoders differ in speed.
-    rates = RateMeter()
-    scheduler.offerJobsToAll()
-  }
-
-  /// Resumes training that began before a restart, or requests the samples for a new training run.
-  mutating func openTraining(_ id: TrainingID, at now: Moment, _ effects: inout Effects) {
-    guard let begun = state.begun[id], !begun.isVoid else {
-      state.awaitingDataset = id
-      effects.request(.buildDataset(id))
-      return
+  /// Resumes the training run that began before a restart, or else begins this plan.
+  mutating func train(_ requested: TrainingPlan, at now: Moment, _ effects: inout Effects) {
+    precondition(restored == nil, "a recipe enters a phase before it trains")
+    let id = requested.training
+    if let begun = trainings[id], !begun.isVoid {
+      if let export = begun.export { return effects.request(.deliverStudent(export)) }
+      return start(begun, isNew: false, at: now, &effects)
     }
-    if begun.export != nil {
-      state.trainingDone = true
-    } else {
-      start(begun, isNew: false, at: now, &effects)
-    }
-  }
-
-  mutating func datasetBuilt(
-    _ id: TrainingID, _ dataset: Digest, samples: Int, _ classifier: Digest?, at now: Moment,
-    _ effects: inout Effects
-  ) {
-    guard state.awaitingDataset == id, let input else { return }
-    state.awaitingDataset = nil
-    var arguments =
-      id == .pretraining
-      ? settings.pretrain.extended(to: settings.minPretrainSteps, samples: samples)
-      : settings.finetune.extended(to: settings.minFinetuneSteps, samples: samples)
-    arguments.seed = state.seeds.training(id)
-    arguments.precision = settings.roles.student.precision
-    if id == .pretraining { arguments.encoderTeacher = input.encoderTeacher }
-    let steps = arguments.steps(samples: samples)
-    if samples == 0 { return abortRun(.noSamples(id), &effects) }
-    guard steps > 0 || classifier != nil else {
-      state.trainingDone = true
-      return
-    }
-    var plan = TrainingPlan(
-      training: id,
-      model: classifier ?? state.student(after: id.iteration - 1, base: input.student),
-      dataset: dataset, arguments: arguments, stepsTotal: steps, checkpoint: nil)
+    var plan = requested
     effects.persist(.trainingPlanned(plan))
-    if let classifier, steps == 0 { return finish(id, student: classifier, &effects) }
-    if let before = state.begun[id] {
-      plan.rollbackGeneration = before.attempt + 1
+    if let void = trainings[id] {
+      // Workers may still hold state from the plan that this one replaces.
+      plan.rollbackGeneration = void.attempt + 1
       effects.persist(.rolledBack(id, attempt: plan.rollbackGeneration, toBeginning: true))
     }
     let begun = RestoredTraining(
       plan: plan, attempt: plan.rollbackGeneration, stepsCommitted: 0, lastTotals: nil, export: nil)
+    trainings[id] = begun
     start(begun, isNew: true, at: now, &effects)
   }
 
-  /// The command is part of the request, so a different command does not reuse these results.
-  func externalRequest(_ plan: TrainingPlan) -> JobRequest {
-    let arguments = plan.arguments
-    return .fineTuning(
-      ExternalFineTuning(
-        student: plan.model, samples: plan.dataset, command: settings.fineTuningCommand ?? "",
-        batch: arguments.batch, epochs: arguments.epochs, learningRate: arguments.learningRate,
-        seed: Int(arguments.seed & 0x7fff_ffff)))
-  }
-
-  /// Ends a training run whose student was made without steps: by probing, or by an external
-  /// trainer.
-  mutating func finish(_ id: TrainingID, student: Digest, _ effects: inout Effects) {
-    finish(TrainingExport(training: id, model: student, weights: student), &effects)
-  }
-
   private mutating func start(
-    _ restored: RestoredTraining, isNew: Bool, at now: Moment, _ effects: inout Effects
+    _ begun: RestoredTraining, isNew: Bool, at now: Moment, _ effects: inout Effects
   ) {
-    let id = restored.plan.training
-    if settings.fineTuningCommand != nil, id != .pretraining {
-      state.begun[id] = restored
-      return createJobs([.fineTuning(iteration: id.iteration)], &effects)
+    let plan = begun.plan
+    if plan.stepsTotal == 0 { return finish(plan.training, student: plan.model, &effects) }
+    if settings.fineTuningCommand != nil, plan.training != .pretraining {
+      return startExternalTraining(plan, &effects)
     }
     var machine = TrainingMachine(
-      restored, records: memberRecords, verification: settings.verification, isNew: isNew,
+      begun, records: memberRecords, verification: settings.verification, isNew: isNew,
       timing: settings.timing, at: now)
     for member in scheduler.registry.all where member.hello.served.isEmpty {
       machine.joined(member.id, member.hello, at: now, &effects)
@@ -113,9 +56,10 @@ extension RunMachine {
     training = machine
   }
 
-  /// Advances the training state machine. When it finishes, its result becomes the current student.
+  /// Advances the training state machine, and delivers the student when it has finished.
   mutating func advanceTraining(at now: Moment, _ effects: inout Effects) {
-    guard var present = training, !state.trainingDone else { return }
+    guard var present = training else { return }
+    // Without a second reference to the machine, it is changed in place and not copied.
     training = nil
     present.absent = scheduler.absentWorkers
     let export = present.advance(at: now, isPaused: scheduler.isPaused, &effects)
@@ -125,13 +69,51 @@ extension RunMachine {
     if let failure = present.hopeless { return abortRun(failure, &effects) }
     guard let export else { return }
     memberRecords = present.records
-    finish(export, &effects)
+    training = nil
     for worker in scheduler.registry.ids { effects.send(worker, .endTraining(export.training)) }
+    finish(export, &effects)
+  }
+
+  /// Ends a training run whose student the workers have not computed step by step.
+  private mutating func finish(_ id: TrainingID, student: Digest, _ effects: inout Effects) {
+    finish(TrainingExport(training: id, model: student, weights: student), &effects)
   }
 
   private mutating func finish(_ export: TrainingExport, _ effects: inout Effects) {
+    trainings[export.training]?.export = export
     effects.persist(.trainingFinished(export))
-    state.exports[export.training.iteration] = export
-    state.trainingDone = true
+    effects.request(.deliverStudent(export))
   }
+
+  // MARK: - External trainers
+
+  private mutating func startExternalTraining(_ plan: TrainingPlan, _ effects: inout Effects) {
+    // After a restart, the job is already on the board.
+    guard scheduler.board.isSettled else { return }
+    let request = externalRequest(plan)
+    let job = Job(
+      id: scheduler.board.nextID(), label: JobArray.externalTraining[plan.training.iteration],
+      address: address(request), request: request)
+    // Another run's student is known only by its digest, and its files are not available here.
+    scheduler.board.add([job], lookUp: false, &effects)
+    scheduler.offerJobsToAll()
+  }
+
+  mutating func endExternalTraining(_ job: EndedJob, _ effects: inout Effects) {
+    guard let student = job.outcome?.student else {
+      return abortRun(.noUsableResults(summary), &effects)
+    }
+    finish(TrainingID(iteration: job.label.index), student: student, &effects)
+  }
+
+  /// The command is part of the request, so a different command does not reuse these results.
+  private func externalRequest(_ plan: TrainingPlan) -> JobRequest {
+    let arguments = plan.arguments
+    return .fineTuning(
+      ExternalFineTuning(
+        student: plan.model, samples: plan.dataset, command: settings.fineTuningCommand ?? "",
+        batch: arguments.batch, epochs: arguments.epochs, learningRate: arguments.learningRate,
+        seed: Int(arguments.seed & 0x7fff_ffff)))
+  }
+
 }

@@ -1,48 +1,47 @@
-public import Distillation
-public import Domain
+public import ComdDomain
 
-/// The state machine that makes all decisions of a run: which workers take part, which worker gets
-/// which job, when a phase is over, when a training step is committed.
+/// The state machine that makes the cluster's decisions: which workers take part, which worker gets
+/// which job, and when a training step is committed.
 ///
 /// It is pure and deterministic: no clock, no sockets, no randomness of its own. The same events at
-/// the same moments give the same effects. After a crash, it is restored from the store and resumes
-/// where the run stopped.
+/// the same moments give the same effects. After a crash, it is restored from the store.
 ///
-/// It connects four values that make their own decisions: a `Recipe` (the next phase, and what the
-/// models are asked), `RunState` (pools and answers), `Scheduler` (workers, jobs and leases) and
-/// `TrainingMachine` (one training run).
+/// It knows no method. A recipe gives it requests and training plans, which it passes to a
+/// `Scheduler` (workers, jobs and leases) and a `TrainingMachine` (one training run).
 public struct RunMachine: Sendable {
-  let settings: RunSettings
+  let settings: MachineSettings
   let address: @Sendable (JobRequest) -> Digest
+
+  public private(set) var phase: RunPhase
   var scheduler: Scheduler
-  var state: RunState
+  var outlook = JobOutlook.unknown
+  var rates = RateMeter()
+  /// The training run that workers are computing.
   var training: TrainingMachine?
+  /// Every training run that has been planned, as it was at the start or when it finished.
+  var trainings: [TrainingID: RestoredTraining] = [:]
   /// Each worker's record from earlier training runs, by name.
   var memberRecords: [String: MemberRecord] = [:]
-  /// Nil until the first `.prepared` event.
-  public internal(set) var input: RunInput?
-  /// Jobs of the current phase that are not created yet.
-  var backlog = Backlog()
-  var rates = RateMeter()
-  var truncatedAnswers = TruncatedAnswers()
   /// Why the run cannot continue. Once this is set, events have no effects.
   var failure: RunFailure?
-  /// The store was rolled back and a new state machine has taken over: events have no effects.
-  var isReplaced = false
-  /// The state from the store, until `prepared` uses it.
-  private var restored: RestoredRun?
+  /// A new state machine has taken over, so events have no effects.
+  private var isReplaced = false
+  /// The state from the store, until the recipe has entered its first phase.
+  private(set) var restored: RestoredRun?
 
   /// - Parameters:
   ///   - restored: `RestoredRun()` for a new run, otherwise the state from the store.
   ///   - revoked: names of workers that may not take part.
   ///   - address: SHA-256 of a request's canonical bytes.
   public init(
-    settings: RunSettings, restored: RestoredRun, revoked: Set<String> = [],
+    settings: MachineSettings, restored: RestoredRun, revoked: Set<String> = [],
     address: @escaping @Sendable (JobRequest) -> Digest, at now: Moment
   ) {
     self.settings = settings
     self.address = address
     self.restored = restored
+    phase = restored.phase
+    for training in restored.trainings { trainings[training.plan.training] = training }
     let registry = WorkerRegistry(
       revoked: revoked, kernelSet: settings.kernelSet, protocolVersion: settings.protocolVersion,
       hasExternalEngine: settings.hasExternalEngine, dependsOnKernels: settings.dependsOnKernels)
@@ -51,12 +50,13 @@ public struct RunMachine: Sendable {
       limits: settings.limits, timing: settings.timing)
     board.hasExternalEngine = settings.hasExternalEngine
     board.verification = settings.verification
+    board.servers.expect(settings.servedModels + [ExternalFineTuning.model])
+    for model in restored.workingModels {
+      board.trials[model, default: ModelTrials()].hasWorked = true
+    }
     scheduler = Scheduler(
       name: settings.run, registry: registry, board: board,
       absent: Set(restored.present).subtracting(revoked), at: now)
-    state = RunState(
-      method: settings.method, prompts: settings.prompts, roles: settings.roles,
-      scores: settings.scores, answers: settings.answers, restored: restored)
   }
 
   /// Handles an event. Returns its effects; see `Effect` for the order in which to perform them.
@@ -65,78 +65,97 @@ public struct RunMachine: Sendable {
     var effects = Effects()
     let now = scheduler.advance(to: moment, &effects)
     switch event {
-    case .prepared(let input, let pool): prepared(input, pool, at: now, &effects)
+    case .phaseBegan(let phase, let keepsJobs):
+      enter(phase, keepsJobs: keepsJobs, at: now, &effects)
+    case .submitted(let requests, let outlook): add(requests, outlook, &effects)
+    case .trainingRequested(let plan): train(plan, at: now, &effects)
     case .received(let message, let worker): received(message, from: worker, at: now, &effects)
     case .disconnected(let worker): scheduler.disconnected(worker, at: now, &effects)
     case .tick:
-      scheduler.tick(hasBacklog: !backlog.isEmpty, at: now, &effects)
+      scheduler.tick(hasBacklog: outlook.unsubmitted > 0, at: now, &effects)
       rates.sample(
         settled: scheduler.board.counts.settled, computed: scheduler.board.counts.accepted,
-        roles: evaluatedRoles, at: now)
+        arrays: outlook.activeArrays, at: now)
+    case .command(let command): perform(command, &effects)
     case .lookedUp(let asked, let found): scheduler.board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Endpoints may return different answers to the same request.
       if settings.hasExternalEngine { break }
       scheduler.board.recalled(report, from: worker, accepted, &effects)
-    case .datasetBuilt(let training, let dataset, let samples, let classifier):
-      datasetBuilt(training, dataset, samples: samples, classifier, at: now, &effects)
-    case .probed(let iteration, let needs): probed(iteration, needs)
-    case .selected(let iteration, let candidates): selected(iteration, candidates, &effects)
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }
-    case .evaluationScored(let score): evaluationScored(score, &effects)
-    case .command(let command): perform(command, &effects)
     }
     tellTrainingOfDepartures(&effects)
     if effects.wrong.isEmpty { advance(at: now, &effects) }
-    if !effects.wrong.isEmpty {
-      excludeFaultyWorkers(&effects)
-      return effects.list
-    }
-    // All jobs from before a restart have been processed now.
-    if !state.asked.isEmpty { state.asked = [] }
+    if !effects.wrong.isEmpty { excludeFaultyWorkers(&effects) }
     return effects.list
   }
 
   /// Makes all decisions that the event has enabled.
   private mutating func advance(at now: Moment, _ effects: inout Effects) {
-    guard input != nil else { return }
-    var moved = true
-    while moved {
-      while !effects.settled.isEmpty { takeIn(&effects) }
-      advanceTraining(at: now, &effects)
-      if !effects.wrong.isEmpty { return }
-      abortIfJobsFail(at: now, &effects)
-      if failure != nil { return }
-      moved = createMoreJobs(&effects) || endPhase(at: now, &effects)
-    }
+    guard restored == nil else { return }
+    advanceTraining(at: now, &effects)
+    if !effects.wrong.isEmpty { return }
+    abortIfJobsFail(at: now, &effects)
+    if failure != nil { return }
+    deliverEndedJobs(&effects)
+    if failure != nil { return }
     if !scheduler.leaving.isEmpty {
-      let training = state.trainingDone ? nil : training
-      scheduler.releaseDrainedWorkers(isRunOver: state.phase == .finished, &effects) {
+      scheduler.releaseDrainedWorkers(isRunOver: phase == .finished, &effects) { [training] in
         training?.needs($0) == true
       }
     }
     scheduler.dispatch(at: now, &effects)
   }
 
-  private mutating func prepared(
-    _ input: RunInput, _ pool: [Instruction], at now: Moment, _ effects: inout Effects
+  // MARK: - Phases and jobs
+
+  /// The number of unfinished jobs that keeps all workers busy. A recipe submits no more.
+  public var window: Int {
+    let limits = settings.limits
+    let queued = max(limits.askedAheadMax, 2 * limits.heldJobsMax * scheduler.registry.names.count)
+    return queued + scheduler.board.counts.leased
+  }
+
+  /// The role of the model that runs an open job.
+  public func role(of job: JobID) -> ModelRole? {
+    scheduler.board.entries[job]?.job.label.array.role
+  }
+
+  private mutating func enter(
+    _ next: RunPhase, keepsJobs: Bool, at now: Moment, _ effects: inout Effects
   ) {
-    if state.isAwaitingPool, input.bootstrap == nil {
-      (self.input, state.isAwaitingPool) = (input, false)
-      return importPool(pool, &effects)
-    }
-    guard self.input == nil, var restored else { return }
-    self.input = input
-    self.restored = nil
+    let stored = restored
+    if stored == nil, next == phase, keepsJobs { return }
+    restored = nil
     scheduler.knowsAllJobs = true
-    scheduler.board.servers.expect(input.served + [ExternalFineTuning.model])
-    if !state.phase.hasPool, input.bootstrap == nil { importPool(pool, &effects) }
-    if state.phase == .preparing { return }
-    if state.phase == .bootstrapping {
-      discardJobs(of: &restored, outside: input.bootstrap, &effects)
+    if let stored, stored.phase == next, keepsJobs {
+      resume(stored, at: now, &effects)
+    } else {
+      for job in stored?.jobs ?? [] where job.state != .quarantined {
+        effects.persist(.discarded(job.job.id))
+      }
+      scheduler.board.discardUnfinished(&effects)
+      scheduler.board.retire()
+      for worker in scheduler.registry.ids { scheduler.persistBusy(worker, &effects) }
+      effects.persist(.phase(next, firstJob: JobID(scheduler.board.created + 1)))
     }
-    resume(restored, at: now, &effects)
+    phase = next
+    outlook = .unknown
+    rates = RateMeter()
+    effects.note(.phase(next))
+    if next == .finished {
+      for worker in scheduler.registry.ids { effects.send(worker, .drain(isRunOver: true)) }
+    }
+    scheduler.offerJobsToAll()
+  }
+
+  /// Puts the stored jobs back on the board.
+  private mutating func resume(_ stored: RestoredRun, at now: Moment, _ effects: inout Effects) {
+    let hasExternalTraining = stored.jobs.contains { $0.job.request.isFineTuning }
+    scheduler.board.restore(
+      stored.jobs, ended: stored.jobsDone, lookUp: settings.reuse && !hasExternalTraining, at: now,
+      &effects)
     // Workers that have joined in the meantime report their state of these jobs.
     for worker in scheduler.registry.ids {
       let assignments = scheduler.board.assignments(of: worker)
@@ -144,13 +163,30 @@ public struct RunMachine: Sendable {
     }
   }
 
-  private mutating func importPool(_ pool: [Instruction], _ effects: inout Effects) {
-    state.importPool(pool)
-    effects.persist(.instructionsAdded(pool, iteration: 1))
+  private mutating func add(
+    _ requests: [LabeledRequest], _ outlook: JobOutlook, _ effects: inout Effects
+  ) {
+    precondition(restored == nil, "a recipe enters a phase before it submits requests")
+    self.outlook = outlook
+    guard !requests.isEmpty else { return }
+    let jobs = requests.map { submitted in
+      Job(
+        id: scheduler.board.nextID(), label: submitted.label, address: submitted.address,
+        request: .generation(submitted.request))
+    }
+    scheduler.board.add(jobs, lookUp: settings.reuse, &effects)
+    scheduler.offerJobsToAll()
   }
 
-  /// The role of the model that runs an open job.
-  public func role(of job: JobID) -> ModelRole? { scheduler.board.entries[job]?.job.purpose.role }
+  private mutating func deliverEndedJobs(_ effects: inout Effects) {
+    let ended = effects.settled
+    effects.settled = []
+    if let job = ended.first(where: { $0.label.array == .externalTraining }) {
+      endExternalTraining(job, &effects)
+    } else if !ended.isEmpty {
+      effects.request(.deliver(ended))
+    }
+  }
 
   // MARK: - Workers and operators
 
@@ -190,7 +226,7 @@ public struct RunMachine: Sendable {
   private func checkActive(_ id: TrainingID, for worker: WorkerID, _ effects: inout Effects) -> Bool
   {
     if training?.plan.training == id { return true }
-    if state.isOver(id) { effects.send(worker, .endTraining(id)) }
+    if isOver(id) { effects.send(worker, .endTraining(id)) }
     return false
   }
 
@@ -211,8 +247,8 @@ public struct RunMachine: Sendable {
     }
   }
 
-  /// Excludes faulty workers. The store discards their results and rolls back, and a new state
-  /// machine resumes from there.
+  /// Excludes faulty workers. The store retracts their results, and a new state machine resumes
+  /// from what is left.
   private mutating func excludeFaultyWorkers(_ effects: inout Effects) {
     var named: Set<String> = []
     for faulty in effects.wrong where named.insert(faulty.name).inserted {

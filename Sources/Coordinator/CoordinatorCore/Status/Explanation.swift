@@ -1,5 +1,4 @@
-public import Distillation
-public import Domain
+public import ComdDomain
 
 /// The subjects of `comd explain`.
 public enum ExplanationSubject: Hashable, Sendable {
@@ -13,8 +12,8 @@ public enum ExplanationSubject: Hashable, Sendable {
 /// An answer of `comd explain`: typed reasons with a readable description.
 public enum Explanation: Hashable, Sendable, CustomStringConvertible {
   case phase(RunPhase, [PhaseReason])
-  /// `kind` is nil for a job that is over or unknown.
-  case job(JobID, JobReason, kind: JobKind?)
+  /// `subject` says what the job is about. It is nil for a job that is over or unknown.
+  case job(JobID, JobReason, subject: String?)
   /// The instruction has no unfinished job.
   case quietQuestion(InstructionID, RunPhase)
   case worker(String, WorkerReason)
@@ -23,8 +22,8 @@ public enum Explanation: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .phase(let phase, let reasons):
       "\(phase.title): " + reasons.map(\.description).joined(separator: "; ")
-    case .job(let job, let reason, let kind):
-      "\(job)" + (kind.map { ", \(text(of: $0))" } ?? "") + ": \(reason)"
+    case .job(let job, let reason, let subject):
+      "\(job)" + (subject.map { " (\($0))" } ?? "") + ": \(reason)"
     case .quietQuestion(let id, let phase):
       "instruction \(id.number): no job is pending for it in phase \(phase.title)"
     case .worker(let name, let reason): "\(name): \(reason)"
@@ -40,10 +39,10 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
   case jobs(waiting: Int, leased: Int)
   /// No worker has an external fine-tuning command.
   case noTrainer
-  case dataset(TrainingID)
+  /// The recipe is computing, for example training samples or scores.
+  case recipeAtWork
   case training(TrainingID, TrainingActivity)
-  case scores(Int)
-  case finished(Completion)
+  case finished
   /// A failure that is retried, perhaps on another worker.
   case trouble(Trouble)
   case aborted(RunFailure)
@@ -55,10 +54,9 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
     case .noWorkers: "no worker is connected: start one with its access file"
     case .jobs(let waiting, let leased): "\(waiting) jobs queued, \(leased) running"
     case .noTrainer: "no connected worker can fine-tune: start one with --engine"
-    case .dataset(let training): "the samples of \(training) are being written"
+    case .recipeAtWork: "the coordinator is working on the results so far"
     case .training(_, let activity): activity.description
-    case .scores(let count): "\(count) evaluations are being scored"
-    case .finished(let completion): completion.description
+    case .finished: "the run is over"
     case .trouble(let trouble): trouble.description
     case .aborted(let failure): failure.description
     }
@@ -152,7 +150,7 @@ extension RunMachine {
   /// Why a phase or job is waiting, or what a worker is doing.
   public func explain(_ subject: ExplanationSubject) -> Explanation {
     switch subject {
-    case .phase: .phase(state.phase, phaseReasons)
+    case .phase: .phase(phase, phaseReasons)
     case .job(let job): explain(job)
     case .question(let id): explain(id)
     case .worker(let name): .worker(name, reason(ofWorker: name))
@@ -160,41 +158,42 @@ extension RunMachine {
   }
 
   private func explain(_ job: JobID) -> Explanation {
-    .job(job, scheduler.reason(of: job), kind: scheduler.board.entries[job]?.job.purpose)
+    .job(
+      job, scheduler.reason(of: job), subject: scheduler.board.entries[job].map { text(of: $0.job) }
+    )
   }
 
   private func explain(_ question: InstructionID) -> Explanation {
     let jobs = scheduler.board.entries.values.lazy.map(\.job).filter {
-      $0.purpose.question == question
+      $0.label.array.unit == .instruction && $0.label.index == question.number
     }
-    return jobs.map(\.id).min().map(explain) ?? .quietQuestion(question, state.phase)
+    return jobs.map(\.id).min().map(explain) ?? .quietQuestion(question, phase)
   }
 
   private var phaseReasons: [PhaseReason] {
     if let failure { return [.aborted(failure)] }
-    guard let input, !state.isAwaitingPool else { return [.inputNotRead] }
-    if state.phase == .finished {
-      return [.finished(input.recipe.completion(of: input, in: state))]
-    }
+    guard restored == nil else { return [.inputNotRead] }
+    if phase == .finished { return [.finished] }
+    let board = scheduler.board
     var reasons: [PhaseReason] = []
     if scheduler.isPaused { reasons.append(.paused) }
     if scheduler.registry.names.isEmpty { reasons.append(.noWorkers) }
-    if let dataset = state.awaitingDataset { reasons.append(.dataset(dataset)) }
-    if let training { reasons.append(.training(training.plan.training, training.activity)) }
-    if scheduler.board.counts.unsettled > 0 || !backlog.isEmpty {
+    if let training {
+      reasons.append(.training(training.plan.training, training.activity))
+    } else if board.isSettled, outlook.unsubmitted == 0 {
+      reasons.append(.recipeAtWork)
+    } else {
       reasons.append(
-        .jobs(
-          waiting: scheduler.board.open.count + backlog.count, leased: scheduler.board.counts.leased
-        ))
+        .jobs(waiting: board.open.count + outlook.unsubmitted, leased: board.counts.leased))
     }
-    if case .fineTuning = state.phase, !scheduler.board.open.isEmpty,
-      !scheduler.registry.names.contains(where: {
-        scheduler.board.servers.mayCompute(ExternalFineTuning.model, $0)
-      })
+    let hasTrainer = scheduler.registry.names.contains {
+      board.servers.mayCompute(ExternalFineTuning.model, $0)
+    }
+    if !hasTrainer, !board.open.isEmpty,
+      board.entries.values.contains(where: \.job.request.isFineTuning)
     {
       reasons.append(.noTrainer)
     }
-    if !state.scoring.isEmpty { reasons.append(.scores(state.scoring.count)) }
     return reasons + troubles.map { .trouble($0) }
   }
 
@@ -208,7 +207,7 @@ extension RunMachine {
     if let cut = member.disconnectedAt { return .disconnected(now - cut) }
     if member.isSuspect { return .silent(now - member.heardAt) }
     if member.draining { return .draining(holding: holding) }
-    if let training, !state.trainingDone {
+    if let training {
       let participant = training.participants[member.id]
       // A worker that was late or failed has no pace until it is measured again.
       let why = participant?.pace == nil ? "it was late or failed" : "others are faster without it"

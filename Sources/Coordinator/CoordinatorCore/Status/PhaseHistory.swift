@@ -1,5 +1,4 @@
-import Distillation
-public import Domain
+public import ComdDomain
 
 /// When the phases of a live run began. From how long they took in earlier iterations, it tells how
 /// much time remains.
@@ -20,11 +19,14 @@ public struct PhaseHistory: Sendable {
   /// Seconds until the run ends; nil until each kind of phase that is still to come has been seen
   /// once.
   ///
-  /// - Parameter left: seconds to the end of the current phase, if they are known.
-  public func remaining(in phase: RunPhase, left: Double?, iterations: Int, at now: Double)
+  /// - Parameters:
+  ///   - left: seconds to the end of the current phase, if they are known.
+  ///   - expected: all phases that the recipe expects to go through, in order.
+  public func remaining(in phase: RunPhase, left: Double?, expected: [RunPhase], at now: Double)
     -> Double?
   {
     if phase == .finished { return 0 }
+    guard let position = expected.firstIndex(of: phase) else { return nil }
     var seconds: Double
     if let left {
       seconds = left
@@ -33,18 +35,9 @@ public struct PhaseHistory: Sendable {
     } else {
       return nil
     }
-    let selects = phases.contains { $0.name == RunPhase.selecting(iteration: 1).name }
-    func following(_ phase: RunPhase) -> RunPhase {
-      guard selects, case .evaluating(let iteration) = phase else {
-        return phase.next(iterations: iterations)
-      }
-      return iteration < iterations ? .selecting(iteration: iteration) : .finished
-    }
-    var next = following(phase)
-    while next != .finished {
+    for next in expected[(position + 1)...] {
       guard let usual = usual(next) else { return nil }
       seconds += usual
-      next = following(next)
     }
     return seconds
   }
@@ -52,8 +45,7 @@ public struct PhaseHistory: Sendable {
   /// The shorter of the last two phases of this kind: the run may have been stopped during one.
   private func usual(_ phase: RunPhase) -> Double? {
     func kind(_ name: String) -> Substring { name.prefix { $0 != " " } }
-    let wanted = kind(phase.name)
-    return zip(phases, phases.dropFirst()).filter { kind($0.0.name) == wanted }.suffix(2)
+    return zip(phases, phases.dropFirst()).filter { kind($0.0.name) == phase.kind }.suffix(2)
       .map { $0.1.at - $0.0.at }.min()
   }
 }

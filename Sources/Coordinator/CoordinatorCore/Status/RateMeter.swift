@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// The mean rate at which jobs end, over a window of the latest samples.
 ///
@@ -12,18 +12,18 @@ struct RateMeter: Sendable {
   private var samples: [Sample] = []
   private var latest = Moment.zero
   private var computedBefore: Int?
-  private var roles: Set<ModelRole> = []
+  private var arrays: Set<String> = []
   private static let samplesMax = 64
   private static let sampleEvery = Duration.seconds(1)
 
   /// - Parameters:
   ///   - computed: results from workers, counted from any moment. Jobs that end before the next of
   ///     those reuse stored results, as after a resume, and say nothing about the rate.
-  ///   - roles: those that still have jobs. When one is done, the rate is measured again: an
+  ///   - arrays: those that still have jobs. When one is done, the rate is measured again: an
   ///     endpoint's says nothing about the student's.
-  mutating func sample(settled: Int, computed: Int, roles: Set<ModelRole> = [], at now: Moment) {
-    if !roles.isSuperset(of: self.roles) { self = RateMeter() }
-    self.roles = roles
+  mutating func sample(settled: Int, computed: Int, arrays: Set<String> = [], at now: Moment) {
+    if !arrays.isSuperset(of: self.arrays) { self = RateMeter() }
+    self.arrays = arrays
     latest = now
     computedBefore = computedBefore ?? computed
     if computed == computedBefore {

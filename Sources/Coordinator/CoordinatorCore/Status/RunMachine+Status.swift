@@ -1,5 +1,4 @@
-import Distillation
-public import Domain
+public import ComdDomain
 
 public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
   case waiting(QuorumWait)
@@ -22,26 +21,24 @@ public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension RunMachine {
-  public var phase: RunPhase { state.phase }
   /// Results that workers have sent since the coordinator started.
   public var acceptedResults: Int { scheduler.board.counts.accepted }
 
   /// The state machine's part of the status; `ClusterLoop.status` adds the rest.
   public func status() -> StatusReport {
-    let (rate, jobs) = (rates.perSecond, scheduler.board.counts)
+    let rate = rates.perSecond
+    let jobs = scheduler.board.counts
     let away = scheduler.departures.filter { scheduler.registry.workers[$0.key] == nil }.sorted {
       $0.key < $1.key
     }
     return StatusReport(
-      run: settings.run, phase: state.phase.name, iterations: settings.method.iterations,
+      run: settings.run, phase: phase.name,
       paused: scheduler.isPaused,
       jobs: StatusReport.Jobs(
-        waiting: scheduler.board.open.count + backlog.count + judgementsToCome, leased: jobs.leased,
+        waiting: scheduler.board.open.count + outlook.toCome, leased: jobs.leased,
         done: jobs.settled, quarantined: jobs.quarantined, speculated: jobs.speculated,
         reassigned: jobs.reassigned),
       jobsPerSecond: rate, etaSeconds: scheduler.isPaused ? nil : remaining(rate)?.inSeconds,
-      tuningPool: state.pools.tuning.count, cachePool: state.pools.cache.count,
-      judged: state.assessmentCounts.judged, difficult: state.assessmentCounts.difficult,
       training: training?.status, workers: workers,
       away: away.prefix(StatusReport.awayMax).map {
         StatusReport.Absent(name: $0.key, doing: "has left: \($0.value)")
@@ -72,7 +69,7 @@ extension RunMachine {
   /// the same model loaded.
   private var speeds: [WorkerID: Double] {
     let groups: [[WorkerID: Double]]
-    if let training, !state.trainingDone {
+    if let training {
       groups = [training.participants.compactMapValues(\.pace)]
     } else {
       let members = scheduler.registry.workers.values.filter { $0.lastModel != nil }
@@ -92,7 +89,7 @@ extension RunMachine {
   }
 
   private func remaining(_ rate: Double?) -> Duration? {
-    if let training, !state.trainingDone {
+    if let training {
       let ranks = training.ranksMaxNow
       return training.patience.expected(ranksMax: ranks).map {
         $0 * (training.stepsTotal - training.position)
@@ -100,27 +97,7 @@ extension RunMachine {
     }
     guard let rate, rate > 0 else { return nil }
     return .seconds(
-      Double(scheduler.board.counts.unsettled + backlog.count + judgementsToCome) / rate)
-  }
-
-  /// The models that an evaluation still has jobs for. In other phases, the mix does not change.
-  var evaluatedRoles: Set<ModelRole> {
-    guard case .evaluating = state.phase else { return [] }
-    return scheduler.board.entries.values.reduce(into: backlog.roles) { roles, entry in
-      if case .quarantined = entry.state { return }
-      roles.insert(entry.job.purpose.role)
-    }
-  }
-
-  /// Each pending student answer will be judged in both orders.
-  private var judgementsToCome: Int {
-    guard case .assessing = state.phase, state.scores != .agreement else { return 0 }
-    let answers = scheduler.board.entries.values.count { entry in
-      guard case .studentAnswer = entry.job.purpose else { return false }
-      if case .quarantined = entry.state { return false }
-      return true
-    }
-    return PresentationOrder.allCases.count * (backlog.count + answers)
+      Double(scheduler.board.counts.unsettled + outlook.toCome) / rate)
   }
 }
 

@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// The status of a run, for people and scripts: `comd status --json` prints it in snake case.
 public struct StatusReport: Codable, Sendable {
@@ -53,7 +53,10 @@ public struct StatusReport: Codable, Sendable {
     /// Seconds since 1970.
     public var at: Double
     public var what: String
-    public init(at: Double, what: String) { (self.at, self.what) = (at, what) }
+    public init(at: Double, what: String) {
+      self.at = at
+      self.what = what
+    }
   }
 
   public var run: String
@@ -87,8 +90,6 @@ public struct StatusReport: Codable, Sendable {
   public var preparing: PreparationStep?
   /// Token usage by role; nil if no model is served by an endpoint.
   public var servers: [ServerTokens]?
-  /// Why recording ended; nil while events are recorded, and if recording is switched off.
-  public var journalEnd: String?
 }
 
 extension StatusReport {
@@ -118,7 +119,8 @@ extension StatusReport {
         title: title, unit: "jobs", done: jobs.done, total: jobs.done + jobs.waiting + jobs.leased,
         secondsLeft: etaSeconds)
     }
-    let (steps, total) = (training.steps, training.stepsTotal)
+    let steps = training.steps
+    let total = training.stepsTotal
     guard let size = training.epochSteps, size > 0 else {
       return Progress(
         title: title, unit: "steps", done: steps, total: total, secondsLeft: etaSeconds)
@@ -158,6 +160,8 @@ public struct PreparationStep: Codable, Hashable, Sendable {
   public var seconds = 0.0
 
   public init(what: String, unit: String, total: Int?) {
-    (self.what, self.unit, self.total) = (what, unit, total)
+    self.what = what
+    self.unit = unit
+    self.total = total
   }
 }

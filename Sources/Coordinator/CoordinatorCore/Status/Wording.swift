@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Descriptions of Domain's types, used in notes and explanations.
 
@@ -20,19 +20,14 @@ func text(of refusal: Refusal) -> String {
   }
 }
 
-func text(of kind: JobKind) -> String {
-  switch kind {
-  case .firstInstruction(let image, let turn): "first instruction \(turn + 1) about image \(image)"
-  case .teacherAnswer(let id): "the teacher's answer to instruction \(id.number)"
-  case .studentAnswer(let id, _): "the student's answer to instruction \(id.number)"
-  case .judgement(let id, _, _, _): "a judgment of the answers to instruction \(id.number)"
-  case .newInstruction(let id, _): "a new instruction based on instruction \(id.number)"
-  case .judgeCheck: "a test of the judge"
-  case .candidate: "the student's answer to a candidate"
-  case .features(let image, _, _): "the features of image \(image)"
-  case .evaluation: "an evaluation"
-  case .prediction: "a prediction"
-  case .fineTuning: "a fine-tuning job"
+/// What a job is about, like `teacher answers: instruction 17`.
+func text(of job: Job) -> String {
+  let array = job.label.array
+  if job.request.isFineTuning { return array.name }
+  return switch (array.unit, job.request.image) {
+  case (.instruction, _): "\(array.name): instruction \(job.label.index)"
+  case (.image, let image?): "\(array.name): image \(image)"
+  case (.item, _), (.image, nil): "\(array.name): item \(job.label.index)"
   }
 }
 

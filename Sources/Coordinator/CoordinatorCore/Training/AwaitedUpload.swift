@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// New blobs that the run has asked a worker for.
 public enum AwaitedUpload: Hashable, Sendable {
@@ -43,7 +43,7 @@ extension RunMachine {
       return training?.awaitedUpload(with: message, from: worker)
     }
     for report in reports
-    where scheduler.board.entries[report.job]?.job.purpose.isFineTuning == true {
+    where scheduler.board.entries[report.job]?.job.request.isFineTuning == true {
       guard let student = report.outcome.student,
         scheduler.board.leases(of: report.job).contains(where: { $0.worker == worker })
       else { continue }

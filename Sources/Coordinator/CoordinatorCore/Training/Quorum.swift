@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Why the next training step is not open.
 public enum QuorumWait: Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
-public import Domain
-import ExchangePlan
+public import ComdDomain
+import ComdExchangePlan
 
 /// A straggler: a member that slows training down by more than it contributes.
 public struct SlowMember: Hashable, Sendable {
@@ -36,13 +36,20 @@ struct SlowMemberSearch: Sendable {
     _ step: Duration, members: [WorkerID], paces: [WorkerID: Double], virtualRanks: Int,
     factorMin: Double
   ) -> SlowMember? {
-    if members != self.members { (self.members, times, self.paces) = (members, [], [:]) }
+    if members != self.members {
+      self.members = members
+      times = []
+      self.paces = [:]
+    }
     times.append(step)
     for worker in members {
       if let pace = paces[worker] { self.paces[worker, default: []].append(pace) }
     }
     guard times.count >= Self.stepsCompared else { return nil }
-    defer { (times, self.paces) = ([], [:]) }
+    defer {
+      times = []
+      self.paces = [:]
+    }
     let usual = median(times)
     let known = members.compactMap { worker in
       self.paces[worker].map { (worker: worker, pace: median($0)) }

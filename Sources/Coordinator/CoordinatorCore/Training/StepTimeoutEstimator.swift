@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Estimates the step timeout from earlier steps.
 ///

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Steps that are computed twice, to find faulty workers.
 
@@ -83,7 +83,8 @@ extension TrainingMachine {
     guard others.count > 1, excludedInTurn.count < 4, !untried.isEmpty else { return false }
     for name in excludedInTurn { records[name]?.suspendedUntil = nil }
     excludeNext(of: untried, at: now)
-    (activeAttempt, mode) = (nil, .between)
+    activeAttempt = nil
+    mode = .between
     return true
   }
 

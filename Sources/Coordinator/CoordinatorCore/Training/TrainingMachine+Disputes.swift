@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 // Votes that contradict each other.
 
@@ -59,7 +59,8 @@ extension TrainingMachine {
   /// Excludes any member that has contradicted two others; otherwise one of the two, temporarily.
   mutating func excludeParties(to disputes: Set<Dispute>, at now: Moment) {
     for dispute in disputes {
-      let (worker, other) = (dispute.worker.name, dispute.other.name)
+      let worker = dispute.worker.name
+      let other = dispute.other.name
       records[worker, default: MemberRecord()].contradicted.insert(other)
       records[other, default: MemberRecord()].contradicted.insert(worker)
     }
@@ -76,7 +77,8 @@ extension TrainingMachine {
     }
     if !faulty.isEmpty { return }
     for dispute in disputes.sorted(by: { ($0.worker, $0.other) < ($1.worker, $1.other) }) {
-      let (worker, other) = (dispute.worker, dispute.other)
+      let worker = dispute.worker
+      let other = dispute.other
       let isOthersTurn = record(of: worker).suspensions > record(of: other).suspensions
       let out = isOthersTurn ? other : worker
       if isAvailable(out, at: now) { suspend(out, at: now) }

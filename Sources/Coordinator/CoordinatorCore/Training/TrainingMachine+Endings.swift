@@ -1,9 +1,9 @@
-import Domain
+import ComdDomain
 
 // Export of the finished student, and messages that have to be repeated.
 
 extension TrainingMachine {
-  mutating func judge(
+  mutating func tryToConclude(
     _ export: Export, at now: Moment, _ effects: inout Effects
   ) -> TrainingExport? {
     var export = export

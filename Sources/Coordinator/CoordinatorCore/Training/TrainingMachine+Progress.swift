@@ -1,5 +1,5 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 
 // Workers' reports about their copies of the training state.
 

@@ -1,5 +1,5 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 
 // Which workers take part in a step, which shards they keep, and which ranks they compute.
 

@@ -1,5 +1,5 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 
 // The decisions of a training run: opening, checking and committing steps.
 
@@ -17,9 +17,9 @@ extension TrainingMachine {
       case .between:
         guard decideNext(at: now, &effects) else { return nil }
       case .stepping(let round):
-        guard judge(round, at: now, &effects) else { return nil }
+        guard tryToConclude(round, at: now, &effects) else { return nil }
       case .exporting(let export):
-        guard let result = judge(export, at: now, &effects) else {
+        guard let result = tryToConclude(export, at: now, &effects) else {
           if case .exporting = mode { return nil }
           continue
         }
@@ -53,8 +53,10 @@ extension TrainingMachine {
     let quorum = quorum(at: now)
     // The last step has no checkpoint, so its export is not paused.
     let decision = decide(quorum, at: now, isPaused: isPaused && position < stepsTotal)
-    let (lastWait, since) = (waiting, stateMissingSince)
-    (waiting, stateMissingSince) = (nil, nil)
+    let lastWait = waiting
+    let since = stateMissingSince
+    waiting = nil
+    stateMissingSince = nil
     switch decision {
     case .wait(let reason):
       waiting = reason
@@ -136,7 +138,7 @@ extension TrainingMachine {
   }
 
   /// - Returns: whether the attempt is over.
-  mutating func judge(_ round: Round, at now: Moment, _ effects: inout Effects) -> Bool {
+  mutating func tryToConclude(_ round: Round, at now: Moment, _ effects: inout Effects) -> Bool {
     // A lost member that keeps no shard and has no ranks is not waited for.
     let missing = round.voters.filter { worker in
       round.votes[worker] == nil && (round.needed.contains(worker) || participants[worker] != nil)

@@ -1,5 +1,5 @@
-import Domain
-import ExchangePlan
+import ComdDomain
+import ComdExchangePlan
 
 /// The state machine of one data-parallel training run: which worker takes part in which step,
 /// which shards it keeps, and when a step is committed.
@@ -38,7 +38,11 @@ struct TrainingMachine: Sendable {
     }
 
     /// Notes that the worker has lost its part of the state.
-    mutating func loseState() { (kept, weightsAt, memberSince) = (nil, nil, nil) }
+    mutating func loseState() {
+      kept = nil
+      weightsAt = nil
+      memberSince = nil
+    }
 
     var progress: TrainingProgress? {
       if case .following(let progress) = trainingStatus { progress } else { nil }
@@ -204,7 +208,8 @@ struct TrainingMachine: Sendable {
     attempt = restored.attempt
     committed = restored.stepsCommitted
     position = restored.position ?? restored.stepsCommitted
-    (lastTotals, validationLosses) = (restored.lastTotals, restored.validationLosses)
+    lastTotals = restored.lastTotals
+    validationLosses = restored.validationLosses
     patience = StepTimeoutEstimator(first: timing.firstStepPatience, least: timing.stepPatienceMin)
     gatherUntil = now + (isNew ? timing.gatherPatience : timing.regatherPatience)
     reconnectUntil = isNew ? now : now + timing.reconnectAllPatience

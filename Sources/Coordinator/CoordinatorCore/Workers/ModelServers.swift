@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Which workers may compute which models.
 ///

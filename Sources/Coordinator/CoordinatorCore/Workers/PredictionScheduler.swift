@@ -1,4 +1,4 @@
-public import Domain
+public import ComdDomain
 
 /// Schedules requests that belong to no run. Leases, retries and the loss of workers are handled as
 /// in a run, but nothing is stored, and nothing is kept about a request that has ended.
@@ -21,6 +21,8 @@ public struct PredictionScheduler: Sendable {
     /// No worker can use a model, so its requests will not end.
     case fail(Trouble)
   }
+
+  private static let predictions = JobArray("predictions", role: .student)
 
   private(set) var scheduler: Scheduler
 
@@ -55,7 +57,7 @@ public struct PredictionScheduler: Sendable {
     switch event {
     case .submitted(let number, let request, let address):
       let job = Job(
-        id: scheduler.board.nextID(), purpose: .prediction(number), address: address,
+        id: scheduler.board.nextID(), label: Self.predictions[number], address: address,
         request: .generation(request))
       scheduler.board.add([job], lookUp: false, &effects)
       scheduler.offerJobsToAll()
@@ -82,15 +84,14 @@ public struct PredictionScheduler: Sendable {
   }
 
   /// A quarantined job is taken off the board, and ends with its last failure.
-  private mutating func end(_ job: SettledJob) -> Effect? {
+  private mutating func end(_ job: EndedJob) -> Effect? {
     var outcome = job.outcome
-    if let id = job.quarantined, let entry = scheduler.board.entries.removeValue(forKey: id) {
+    if outcome == nil, let entry = scheduler.board.entries.removeValue(forKey: job.id) {
       scheduler.board.byAddress[entry.job.address] = nil
       if case .quarantined(let reason) = entry.state {
         outcome = .failure(entry.failure ?? .machineFault("\(reason)"))
       }
     }
-    guard case .prediction(let number) = job.purpose, let outcome else { return nil }
-    return .ended(number, outcome)
+    return outcome.map { .ended(job.label.index, $0) }
   }
 }

@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// Decides which workers take part and which of them gets which job.
 ///
@@ -32,9 +32,12 @@ struct Scheduler: Sendable {
 
   init(name: String, registry: WorkerRegistry, board: JobBoard, absent: Set<String>, at now: Moment)
   {
-    (self.name, self.registry, self.board) = (name, registry, board)
+    self.name = name
+    self.registry = registry
+    self.board = board
     clock = StallCompensatedClock(tickEvery: board.timing.tickEvery, at: now)
-    (absentWorkers, lastLossAt) = (absent, now)
+    absentWorkers = absent
+    lastLossAt = now
   }
 
   /// Sets the clock, and returns its time.
@@ -248,13 +251,13 @@ struct Scheduler: Sendable {
   /// - Parameter hasBacklog: whether more jobs are about to be added to the board.
   mutating func tick(hasBacklog: Bool, at now: Moment, _ effects: inout Effects) {
     eligibleWorkers = nil
-    let judged = registry.judgeSilence(
+    let silent = registry.checkSilence(
       at: now, timing: board.timing, patience: clock.patience)
-    for (worker, silence) in judged.suspected {
+    for (worker, silence) in silent.suspected {
       effects.note(.suspected(worker, silence: silence))
       board.open.clearAffinity(worker.name)
     }
-    for (worker, departure) in judged.lost { leave(worker, departure, &effects) }
+    for (worker, departure) in silent.lost { leave(worker, departure, &effects) }
     for (worker, count) in board.expire(at: now, &effects).sorted(by: { $0.key < $1.key }) {
       holdBack(worker, missed: count, at: now)
     }
@@ -338,7 +341,8 @@ struct Scheduler: Sendable {
     let isWaiting = now - lastLossAt < board.timing.confirmationPatience
     let staying = registry.names.filter { registry.workers[$0]?.draining == false }
     let workers = staying + (isWaiting ? absentWorkers.sorted() : [])
-    let (servers, trials) = (board.servers, board.trials)
+    let servers = board.servers
+    let trials = board.trials
     board.decideUnconfirmed(
       workers: { model in
         let failing = Set(trials[model]?.failures.records.keys.map { $0 } ?? [])

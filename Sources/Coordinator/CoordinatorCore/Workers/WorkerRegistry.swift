@@ -1,4 +1,4 @@
-import Domain
+import ComdDomain
 
 /// A worker whose hello was accepted.
 struct JoinedWorker: Sendable {
@@ -167,7 +167,7 @@ struct WorkerRegistry: Sendable {
 
   /// Marks workers that have been silent for too long as suspect.
   /// - Returns: newly suspect workers, and workers that are lost but not removed yet.
-  mutating func judgeSilence(
+  mutating func checkSilence(
     at now: Moment, timing: Timing, patience: Double
   ) -> (suspected: [(WorkerID, Duration)], lost: [(WorkerID, Departure)]) {
     var suspected: [(WorkerID, Duration)] = []

@@ -16,11 +16,11 @@ extension Interpreter {
   }
 
   func slice(_ whole: JinjaValue, _ bounds: [JinjaValue]) throws -> JinjaValue {
-    let (elements, numbers) = (
-      try whole.elements(), try bounds.map { $0 == .null ? nil : try $0.number() }
-    )
+    let elements = try whole.elements()
+    let numbers = try bounds.map { $0 == .null ? nil : try $0.number() }
     let step = numbers[2] ?? 1
-    let (low, high) = step > 0 ? (0, elements.count) : (-1, elements.count - 1)
+    let low = step > 0 ? 0 : -1
+    let high = step > 0 ? elements.count : elements.count - 1
     let ends = zip(numbers, step > 0 ? [low, high] : [high, low]).map { given, fallback in
       given.map { min(max($0 < 0 ? $0 + elements.count : $0, low), high) } ?? fallback
     }
@@ -58,7 +58,8 @@ extension Interpreter {
       var results = ["+": a + b, "-": a - b, "*": a * b]
       if b != 0 {
         let remainder = (a % b + b) % b
-        (results["%"], results["//"]) = (remainder, (a - remainder) / b)
+        results["%"] = remainder
+        results["//"] = (a - remainder) / b
       }
       // Numbers have 32 bits, so that nothing overflows.
       if let result = results[symbol], Int32(exactly: result) != nil { return .integer(result) }
@@ -117,8 +118,8 @@ extension Interpreter {
     switch name {
     case "safe": return value
     case "default":
-      let isMissing =
-        value == .undefined || arguments[1, "boolean"]?.isTrue == true && !value.isTrue
+      let replacesFalse = arguments[1, "boolean"]?.isTrue == true
+      let isMissing = value == .undefined || (replacesFalse && !value.isTrue)
       return isMissing ? arguments[0] ?? .string("") : value
     case "get":
       let found = try member(arguments[0] ?? .null, of: value)

@@ -69,7 +69,8 @@ final class Interpreter {
       guard case .namespace(let index) = try value(.variable(names[0])) else {
         throw JinjaError("\(names[0]) is not a namespace")
       }
-      let (name, new) = (try charged(attribute), try value(term))
+      let name = try charged(attribute)
+      let new = try value(term)
       namespaces[index][name] = new
     case .macro(let name, let macro): macros[try charged(name)] = macro
     case .leave(let jump): return jump
@@ -157,7 +158,8 @@ final class Interpreter {
     var arguments = Arguments()
     for (name, term) in given {
       if let name {
-        let (name, new) = (try charged(name), try value(term))
+        let name = try charged(name)
+        let new = try value(term)
         arguments.named[name] = new
       } else {
         arguments.positional.append(try value(term))

@@ -27,7 +27,10 @@ public struct JinjaError: Error, CustomStringConvertible {
   var reason: String
   var line: Int?
 
-  init(_ reason: String, line: Int? = nil) { (self.reason, self.line) = (reason, line) }
+  init(_ reason: String, line: Int? = nil) {
+    self.reason = reason
+    self.line = line
+  }
 
   public var description: String {
     (line.map { "line \($0): " } ?? "") + String(Substring(reason.unicodeScalars.prefix(300)))

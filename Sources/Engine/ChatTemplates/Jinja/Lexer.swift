@@ -52,7 +52,8 @@ struct Lexer {
       _ = try take(while: \.isWhitespace)
       if braces == 0, try close(closing) { return tokens.append((.word(closing), line)) }
       let token = try token()
-      braces += token == .word("{") ? 1 : token == .word("}") ? -1 : 0
+      if token == .word("{") { braces += 1 }
+      if token == .word("}") { braces -= 1 }
       tokens.append((token, line))
     }
   }
@@ -112,7 +113,8 @@ struct Lexer {
 
   private mutating func skip(_ text: String) -> Bool {
     guard rest.starts(with: text) else { return false }
-    (rest, isAtLineStart) = (rest.dropFirst(text.count), false)
+    rest = rest.dropFirst(text.count)
+    isAtLineStart = false
     return true
   }
 }

@@ -80,15 +80,18 @@ final class Parser {
     if let jump = Jump(rawValue: tag) { return .leave(jump) }
     switch tag {
     case "if":
-      let (condition, first) = (try term(), try body(until: "elif", "else", "endif"))
+      let condition = try term()
+      let first = try body(until: "elif", "else", "endif")
       var otherwise = first.end == "else" ? try body(until: "endif").body : []
       if first.end == "elif", let line = rest.first?.line {
         otherwise = [Statement(kind: try nested { try statement("if") }, line: line)]
       }
       return .choice(condition, first.body, otherwise: otherwise)
     case "for":
-      let (names, values) = (try list(until: "in", name), try binary(0))
-      let (filter, first) = (skip("if") ? try term() : nil, try body(until: "else", "endfor"))
+      let names = try list(until: "in", name)
+      let values = try binary(0)
+      let filter = skip("if") ? try term() : nil
+      let first = try body(until: "else", "endfor")
       let otherwise = first.end == "else" ? try body(until: "endfor").body : []
       return .loop(names, in: values, where: filter, first.body, otherwise: otherwise)
     case "set":
@@ -111,7 +114,7 @@ final class Parser {
 
   // MARK: - Expressions
 
-  /// From lowest to highest precedence.
+  /// The binary operators, from the lowest precedence to the highest.
   private static let operators = [
     ["or"], ["and"], ["==", "!=", "<", ">", "<=", ">=", "in", "not"], ["+", "-"], ["~"],
     ["*", "/", "//", "%"],

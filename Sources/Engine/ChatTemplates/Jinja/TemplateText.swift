@@ -28,9 +28,11 @@ extension String {
   /// Python's `split` with a separator. Takes up to length · separator's length steps.
   /// - Precondition: the separator is not empty.
   func parts(between separator: String, splitsMax: Int) -> [String] {
-    let (bytes, pattern) = (Array(utf8), Array(separator.utf8))
+    let bytes = Array(utf8)
+    let pattern = Array(separator.utf8)
     var parts: [String] = []
-    var (start, index) = (0, 0)
+    var start = 0
+    var index = 0
     while index + pattern.count <= bytes.count, parts.count < splitsMax {
       guard bytes[index] == pattern[0], bytes[index...].starts(with: pattern) else {
         index += 1

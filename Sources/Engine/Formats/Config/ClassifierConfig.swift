@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// An image classifier: a vision encoder whose layers are pooled into one vector of features, and a
 /// linear head for each field of the answer. Without heads, it is a feature extractor.
@@ -15,12 +15,13 @@ public struct ClassifierConfig: Hashable, Sendable {
   public var hasAttentionPooling: Bool
   /// The number of classes of each head.
   public var headSizes: [Int] = []
-  /// For other programs: one for each class of each head, or none.
+  /// The label of each class of each head, or none. Only other programs read them.
   public var labels: [String] = []
 
   public init(encoder: VisionConfig, featureLayers: [Int], hasAttentionPooling: Bool) {
     precondition(featureLayers.last == encoder.layerCount, "the last layer is a feature layer")
-    (self.encoder, self.featureLayers) = (encoder, featureLayers)
+    self.encoder = encoder
+    self.featureLayers = featureLayers
     self.hasAttentionPooling = hasAttentionPooling
   }
 
@@ -65,7 +66,8 @@ extension ClassifierConfig {
   init(_ config: ConfigObject, encoder: VisionConfig) throws(FormatError) {
     let own = try config.objectOrEmpty(Self.key)
     try own.require("format_version", .int(1))
-    let (last, pools) = (encoder.layerCount, try own.bool("attention_pooling", default: false))
+    let last = encoder.layerCount
+    let pools = try own.bool("attention_pooling", default: false)
     let layers = try own.integers("feature_layers", default: [last], in: 1...last, count: 1...8)
     guard layers.last == last, layers == Set(layers).sorted() else {
       throw own.failure(

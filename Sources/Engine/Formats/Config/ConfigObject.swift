@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// Keys of a configuration file with their values, in the order in which they are written.
 typealias ConfigMembers = [(String, JSONValue)]

@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 extension ModelConfig {
   /// Reads `config.json`, and the end tokens of `generation_config.json` if that file exists.

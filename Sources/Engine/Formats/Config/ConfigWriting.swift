@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 extension ModelConfig {
   /// Writes `config.json` so that `transformers` opens the folder.

@@ -1,11 +1,11 @@
-import JSON
-public import ModelTypes
+import ComdJSON
+public import ComdModelTypes
 
 /// All that distinguishes one kind of decoder. The values are in `Families/`.
 public struct DecoderArchitecture: FamilyMember {
   /// The `model_type` of its config.json.
   public let name: String
-  /// Its class in `transformers`.
+  /// The name of the architecture's class in `transformers`.
   let className: String
   public var traits = DecoderTraits()
   let defaults: DecoderDefaults
@@ -14,7 +14,7 @@ public struct DecoderArchitecture: FamilyMember {
   /// Reads its own keys of config.json, after those that all decoders have. It rejects features
   /// that would change the results and are not implemented.
   let read: @Sendable (ConfigObject, inout DecoderConfig) throws(FormatError) -> Void
-  /// Its own keys of config.json.
+  /// Writes the keys of config.json that only this architecture has.
   let members: @Sendable (DecoderConfig) -> ConfigMembers
   public let gguf: GGUFArchitecture
 
@@ -63,7 +63,7 @@ public struct DecoderConfig: Hashable, Sendable {
   /// Interleaved M-RoPE: how many frequencies of a head encode the time, row and column. Nil:
   /// positions have one axis.
   public var ropeSections: [Int]?
-  /// Nil: every layer uses full causal attention.
+  /// The sliding window. If it is nil, every layer uses full causal attention.
   public var window: SlidingWindow?
   /// Attention scores are divided by the square root of this; nil: of `headSize`.
   public var queryScalar: Double?

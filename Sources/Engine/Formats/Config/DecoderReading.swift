@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 /// The defaults of `transformers` for absent keys, where they differ between architectures.
 struct DecoderDefaults {
@@ -8,9 +8,9 @@ struct DecoderDefaults {
   var intermediate = 11_008
   var layers = 32
   var heads = 32
-  /// Nil: as many as heads.
+  /// If this is nil, there are as many KV heads as attention heads.
   var keyValueHeads: Int?
-  /// Nil: the hidden size divided by the heads.
+  /// If this is nil, a head's size is the hidden size divided by the number of heads.
   var headSize: Int?
   var context = 2048
   var tied = false

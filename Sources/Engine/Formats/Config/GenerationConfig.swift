@@ -1,4 +1,4 @@
-public import JSON
+public import ComdJSON
 
 /// The defaults for generation that a model's makers chose, such as `temperature`, `top_k` and
 /// `repetition_penalty`. They are saved with the fine-tuned model, for the programs that serve it.

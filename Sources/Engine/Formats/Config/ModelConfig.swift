@@ -1,4 +1,4 @@
-public import ModelTypes
+public import ComdModelTypes
 
 /// What a `config.json` describes.
 public enum ModelConfig: Hashable, Sendable {
@@ -20,7 +20,7 @@ public enum ModelConfig: Hashable, Sendable {
     }
   }
 
-  /// Nil for a text-only model.
+  /// The vision tower's config, or nil for a text-only model.
   public var tower: VisionConfig? {
     if case .vision(let tower) = self { tower } else { vlm?.tower ?? classifier?.encoder }
   }
@@ -119,7 +119,9 @@ public struct ProjectorConfig: Hashable, Sendable {
   public var mergeSide: Int
 
   public init(_ kind: ProjectorKind = .mlp(.gelu), hasBias: Bool = true, mergeSide: Int = 1) {
-    (self.kind, self.hasBias, self.mergeSide) = (kind, hasBias, mergeSide)
+    self.kind = kind
+    self.hasBias = hasBias
+    self.mergeSide = mergeSide
   }
 }
 

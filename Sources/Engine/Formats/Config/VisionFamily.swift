@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// All that distinguishes one kind of vision encoder. The values are in `Families/`.
 public struct VisionFamily: FamilyMember {
@@ -7,7 +7,7 @@ public struct VisionFamily: FamilyMember {
   let modelType: String
   /// The `model_type` of a model that pairs it with a text encoder, and has it as `vision_config`.
   var dualEncoderType: String?
-  /// Its class in `transformers`.
+  /// The name of the family's class in `transformers`.
   let className: String
   /// Its class for a linear layer on the class token and the mean of the patches.
   var classifierClassName: String?

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// All that distinguishes one kind of vision-language model, beyond its tower and its decoder. The
 /// values are in `Families/`.
@@ -34,8 +34,6 @@ public struct VisionLanguageTraits: Sendable {
   public var normsTowerOutput = false
   /// The patches of a feature are averaged, not concatenated (pixel shuffle).
   public var poolsPatches = false
-  /// `transformers` and llama.cpp run the model with any `ProjectorConfig.mergeSide`.
-  public var takesAnyMergeSide = false
   /// In the decoder, attention is bidirectional among an image's tokens.
   public var isBidirectionalInImages = false
   public var markers: ImageMarkers?
@@ -73,7 +71,7 @@ public struct TensorPrefixes: Hashable, Sendable {
   public var decoder = "model."
   public var head = "lm_head.weight"
 
-  /// Of a decoder or a vision encoder on its own.
+  /// The prefixes of a decoder or a vision encoder on its own.
   public static let standalone = TensorPrefixes()
   /// The language model is stored with its head. `transformers` also writes these models with
   /// other names, which `canonicalName` translates.
@@ -89,7 +87,10 @@ public struct ProjectorLayout: Sendable {
     public let weight: String
     /// Its name in GGUF files, before `.weight` and `.bias`.
     public let gguf: String
-    init(_ weight: String, gguf: String) { (self.weight, self.gguf) = (weight, gguf) }
+    init(_ weight: String, gguf: String) {
+      self.weight = weight
+      self.gguf = gguf
+    }
 
     public var bias: String { weight.dropLast("weight".count) + "bias" }
   }

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 func visionLanguageConfig(
   _ config: ConfigObject, _ architecture: VisionLanguageArchitecture
@@ -36,7 +36,8 @@ func mergingConfig(
   _ config: ConfigObject, _ tower: VisionConfig, _ projector: ProjectorConfig,
   text architecture: DecoderArchitecture, imageToken token: Int
 ) throws(FormatError) -> VisionLanguageConfig {
-  let (side, merged) = (tower.imageSize / tower.patchSize, projector.mergeSide)
+  let side = tower.imageSize / tower.patchSize
+  let merged = projector.mergeSide
   guard tower.traits.takesAnySize || side % merged == 0 else {
     throw config.failure(
       "vision_config.image_size", .unsupported(found: "\(side) patches per side"),

@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // CLIP's vision encoder.
 // Source: Radford et al. 2021; transformers, `CLIPVisionConfig` and `CLIPImageProcessor`.

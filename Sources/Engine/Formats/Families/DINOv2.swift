@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // DINOv2, without registers and without the SwiGLU of its largest model.
 // Source: Oquab et al. 2023; transformers, `Dinov2Config` and `BitImageProcessor`.

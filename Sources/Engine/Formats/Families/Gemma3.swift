@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // Gemma 3: a decoder with a sliding window in five of six layers, and a VLM in which it reads the
 // average-pooled patches of a SigLIP tower.
@@ -35,9 +35,8 @@ private func readDecoder(
   try config.require("use_bidirectional_attention", .bool(false))
   try decoder.readAttentionBias(config)
   decoder.queryScalar = try config.number("query_pre_attn_scalar", default: 256, in: 1e-6...1e9)
-  let (count, pattern) = (
-    decoder.layerCount, try config.integer("sliding_window_pattern", default: 6)
-  )
+  let count = decoder.layerCount
+  let pattern = try config.integer("sliding_window_pattern", default: 6)
   let layers = try slidingLayers(config, of: count) ?? slidingLayers(of: count, pattern: pattern)
   if layers.isEmpty { return }
   decoder.window = SlidingWindow(
@@ -79,7 +78,8 @@ private func ggufQueryScalar(_ decoder: DecoderConfig) -> Double {
 
 private func readGGUF(_ file: GGUFFile, _ decoder: inout DecoderConfig) throws(FormatError) {
   decoder.queryScalar = ggufQueryScalar(decoder)
-  let (key, count) = ("gemma3.attention.sliding_window_pattern", decoder.layerCount)
+  let key = "gemma3.attention.sliding_window_pattern"
+  let count = decoder.layerCount
   let layers: [Int]
   if case .bools(let isSliding) = file.metadata[key], isSliding.count >= count {
     layers = (0..<count).filter { isSliding[$0] }
@@ -116,7 +116,7 @@ extension VisionLanguageArchitecture {
   public static let gemma3 = VisionLanguageArchitecture(
     name: "gemma3", classPrefix: "Gemma3",
     traits: VisionLanguageTraits(
-      normsTowerOutput: true, poolsPatches: true, takesAnyMergeSide: true,
+      normsTowerOutput: true, poolsPatches: true,
       isBidirectionalInImages: true, markers: .around("<start_of_image>", "<end_of_image>"),
       placeholder: "<start_of_image>", textAroundImage: "\n\n"),
     prefixes: .nested, projector: projectorLayout, read: readModel, decoderWithoutTower: .gemma3,

@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // InternVL3, in the conversion for transformers. Its tower, InternViT, encodes tiles, whose patches
 // are merged by pixel shuffle and an MLP.

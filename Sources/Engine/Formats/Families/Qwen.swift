@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 // The text models Qwen2 and Qwen3. Qwen2 has biases on queries, keys and values; Qwen3 normalizes
 // queries and keys instead.

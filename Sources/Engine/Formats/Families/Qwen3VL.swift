@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // Qwen3-VL: a tower for images at their native resolution, a projector for each of several of its
 // layers (DeepStack), and a Qwen3 decoder whose positions have three axes (M-RoPE).

@@ -1,5 +1,5 @@
-import JSON
-import ModelTypes
+import ComdJSON
+import ComdModelTypes
 
 // SigLIP's vision encoder, which has no class token. Only a classifier uses its pooling head.
 // Source: Zhai et al. 2023; transformers, `SiglipVisionConfig` and `SiglipImageProcessor`.

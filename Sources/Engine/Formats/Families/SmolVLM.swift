@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 // SmolVLM and Idefics3, the same model under two names: the first SmolVLM is an `idefics3`. Its
 // SigLIP tower encodes tiles, whose patches are merged by pixel shuffle and one linear layer.
@@ -14,7 +14,7 @@ extension VisionLanguageArchitecture {
     VisionLanguageArchitecture(
       name: name, classPrefix: classPrefix,
       traits: VisionLanguageTraits(
-        normsTowerOutput: true, takesAnyMergeSide: true,
+        normsTowerOutput: true,
         // Some vocabularies need nine tokens for a tile's tag.
         markers: ImageMarkers(texts: tileTags, countMax: { tiles in 11 * tiles })),
       prefixes: TensorPrefixes(tower: "model.vision_model.", decoder: "model.text_model."),
@@ -32,7 +32,9 @@ extension VisionLanguageArchitecture {
 
 private func readModel(_ config: ConfigObject) throws(FormatError) -> VisionLanguageConfig {
   var defaults = siglipDefaults
-  (defaults.hiddenSize, defaults.headCount, defaults.patchSize) = (1152, 16, 32)
+  defaults.hiddenSize = 1152
+  defaults.headCount = 16
+  defaults.patchSize = 32
   let side = try config.integer("scale_factor", default: 2, in: SizeLimits.mergeSide)
   return try mergingConfig(
     config, visionConfig(config.objectOrEmpty("vision_config"), defaults: defaults),

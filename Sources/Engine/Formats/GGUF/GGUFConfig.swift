@@ -9,7 +9,8 @@ public struct GGUFArchitecture: Sendable {
   var ropeBase = 10_000.0
   /// Reads its own keys, after those that all decoders have.
   var read: @Sendable (GGUFFile, inout DecoderConfig) throws(FormatError) -> Void = { _, _ in }
-  /// Its own keys, without the prefix. It throws if llama.cpp would compute something else.
+  /// Writes the keys that only this architecture has, without their prefix. It throws if llama.cpp
+  /// would compute something else.
   var metadata: @Sendable (DecoderConfig) throws(FormatError) -> [String: GGUFValue] = noOwnKeys
 }
 

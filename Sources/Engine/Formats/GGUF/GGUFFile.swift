@@ -5,7 +5,7 @@ public struct GGUFFile: Sendable {
   /// Files with more keys or tensors than this are rejected.
   static let itemsMax: UInt64 = 1 << 20
 
-  /// Of several files, the first.
+  /// The model's file, or the first one if it has several.
   public let path: String
   /// All files of the model.
   public let files: [String]
@@ -56,7 +56,8 @@ public struct GGUFFile: Sendable {
 
   /// - Precondition: there is a first part.
   init(joining parts: [GGUFFile]) throws(FormatError) {
-    (path, metadata) = (parts[0].path, parts[0].metadata)
+    path = parts[0].path
+    metadata = parts[0].metadata
     files = parts.map(\.path)
     var entries: [String: TensorStore.Entry] = [:]
     for part in parts {

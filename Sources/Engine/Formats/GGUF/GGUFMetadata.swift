@@ -1,4 +1,4 @@
-import ModelTypes
+import ComdModelTypes
 
 // The keys that llama.cpp reads, from a model's configuration.
 
@@ -39,7 +39,8 @@ extension DecoderConfig {
       "attention.layer_norm_rms_epsilon": .float(normEpsilon), "rope.freq_base": .float(ropeBase),
     ]
     if case .linear(let factor) = ropeScaling {
-      (own["rope.scaling.type"], own["rope.scaling.factor"]) = (.string("linear"), .float(factor))
+      own["rope.scaling.type"] = .string("linear")
+      own["rope.scaling.factor"] = .float(factor)
     }
     if let ropeSections {
       own["rope.dimension_sections"] = .integers(ropeSections.map { Int64($0) } + [0])
@@ -80,7 +81,8 @@ extension Tokenizer {
     for (role, id) in named { own["\(role)_token_id"] = id.map(GGUFValue.int) }
     let merges = model.pairs.map { [name(of: $0.left) ?? "", name(of: $0.right) ?? ""] }
     if isByteLevel, let rule = ggufSplitters.first(where: { $0.value == splitters }) {
-      (own["model"], own["pre"]) = (.string("gpt2"), .string(rule.key))
+      own["model"] = .string("gpt2")
+      own["pre"] = .string(rule.key)
       own["merges"] = .strings(merges.map { $0.joined(separator: " ") })
     } else if !isByteLevel, model.options.fallsBackToBytes {
       // SentencePiece applies the merge with the highest score first.
@@ -88,7 +90,8 @@ extension Tokenizer {
       for (rank, pair) in merges.enumerated().reversed() {
         if let id = vocabulary[pair.joined()], ids.contains(id) { scores[Int(id)] = -Double(rank) }
       }
-      (own["model"], own["scores"]) = (.string("llama"), .floats(scores))
+      own["model"] = .string("llama")
+      own["scores"] = .floats(scores)
       own["add_space_prefix"] = .bool(encode("a").first.flatMap(name)?.hasPrefix("▁") == true)
     } else {
       throw notExported("a different tokenizer", expected: expected)

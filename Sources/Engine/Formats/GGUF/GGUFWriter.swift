@@ -10,7 +10,10 @@ public struct GGUFTensor {
 
   public init(name: String, shape: [Int], encoding: TensorEncoding, value: @escaping (Int) -> Float)
   {
-    (self.name, self.shape, self.encoding, self.value) = (name, shape, encoding, value)
+    self.name = name
+    self.shape = shape
+    self.encoding = encoding
+    self.value = value
   }
 
   fileprivate var count: Int { shape.reduce(1, *) }
@@ -31,7 +34,13 @@ public func writeGGUF(
   var offset = 0
   for tensor in tensors {
     header += text(tensor.name) + word(tensor.shape.count) + tensor.shape.reversed().flatMap(long)
-    header += word(tensor.encoding == .f32 ? 0 : tensor.encoding == .f16 ? 1 : 30) + long(offset)
+    let ggmlType =
+      switch tensor.encoding {
+      case .f32: 0
+      case .f16: 1
+      default: 30  // bf16
+      }
+    header += word(ggmlType) + long(offset)
     offset += tensor.bytes + padding(after: tensor.bytes).count
   }
   let writer = try FileWriter(path: path)
@@ -54,7 +63,12 @@ private func text(_ value: String) -> [UInt8] { long(value.utf8.count) + value.u
 
 /// A value after the number of its type.
 private func typed(_ value: GGUFValue) -> [UInt8] {
-  let (uint32, int32, float32, bool, string, array) = (4, 5, 6, 7, 8, 9)
+  let uint32 = 4
+  let int32 = 5
+  let float32 = 6
+  let bool = 7
+  let string = 8
+  let array = 9
   func list(_ type: Int, _ elements: [[UInt8]]) -> [UInt8] {
     Array(([word(array), word(type), long(elements.count)] + elements).joined())
   }

@@ -1,4 +1,4 @@
-public import ModelTypes
+public import ComdModelTypes
 
 extension Image {
   /// A random variation of the image, which depends only on the image and the state of `random`.
@@ -11,7 +11,8 @@ extension Image {
       let count = max(1, Int((Double(length) * (least + (1 - least) * random.unit())).rounded()))
       return (random.below(length - count + 1), count)
     }
-    let (rows, columns) = (span(of: height), span(of: width))
+    let rows = span(of: height)
+    let columns = span(of: width)
     let crop = region(
       top: rows.start, left: columns.start, .init(height: rows.count, width: columns.count))
     let isMirrored = random.below(2) == 1 && augmentation.flips

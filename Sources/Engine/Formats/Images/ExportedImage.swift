@@ -39,24 +39,27 @@ public struct ExportedImage: Hashable, Sendable {
   public init(
     _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, within limits: Limits
   ) throws(FormatError) {
-    let (image, source, isPlain, size) = try Image.decodeFile(
-      fileBytes, name: name, mapping: mapping, side: limits.edge)
-    if max(size.width, size.height) <= limits.edge {
-      if isPlain, fileBytes.count <= limits.bytes {
-        (format, bytes) = (source, fileBytes)
+    let file = try Image.decodeFile(fileBytes, name: name, mapping: mapping, side: limits.edge)
+    let image = file.image
+    if max(file.fullSize.width, file.fullSize.height) <= limits.edge {
+      if file.isPlain, fileBytes.count <= limits.bytes {
+        format = file.format
+        bytes = fileBytes
         return
       }
-      let isLossy = [.jpeg, .heic, .avif].contains(source)
+      let isLossy = [.jpeg, .heic, .avif].contains(file.format)
       if !isLossy || image.width * image.height <= Self.losslessPhotoPixelsMax {
         let png = image.png()
         if png.count <= limits.bytes {
-          // The encoder's buffer is as large as the pixels.
-          (format, bytes) = (.png, png.map(\.self))
+          format = .png
+          // The bytes are copied, because the encoder's buffer is as large as the pixels.
+          bytes = png.map(\.self)
           return
         }
       }
     }
-    (format, bytes) = (.jpeg, image.jpeg(within: limits))
+    format = .jpeg
+    bytes = image.jpeg(within: limits)
   }
 }
 

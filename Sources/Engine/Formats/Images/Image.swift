@@ -1,4 +1,4 @@
-import CImages
+import CComdImages
 
 /// A decoded image: 8-bit RGB.
 public struct Image: Hashable, Sendable {
@@ -46,13 +46,21 @@ public struct Image: Hashable, Sendable {
     return (decoded.image, decoded.fullSize)
   }
 
-  /// As `decode`, with the file's format and whether other decoders read the same pixels from it.
+  /// A decoded image, and what is known about its file.
+  struct DecodedFile {
+    var image: Image
+    var format: ImageFormat
+    /// Whether other decoders read the same pixels from the file.
+    var isPlain: Bool
+    /// The image's size before any scaling.
+    var fullSize: ImageProcessor.Size
+  }
+
+  /// Decodes a file as `decode` does, and also describes the file.
   static func decodeFile(
     _ fileBytes: [UInt8], name: String, mapping: PixelMapping = .standard, side: Int = 0,
     limit: Int = pixelsMax
-  ) throws(FormatError) -> (
-    image: Image, format: ImageFormat, isPlain: Bool, fullSize: ImageProcessor.Size
-  ) {
+  ) throws(FormatError) -> DecodedFile {
     let (format, header) = try readHeader(fileBytes, name: name, side: side, limit: limit)
     let fullSize = ImageProcessor.Size(
       height: Int(header.full_height), width: Int(header.full_width))
@@ -60,9 +68,11 @@ public struct Image: Hashable, Sendable {
     let ignoresAlpha = header.has_alpha != 0 && mapping.alpha == .ignore
     if isRescaled || ignoresAlpha {
       let raw = try RawImage(fileBytes, format, header: header, name: name)
-      return (raw.image(mapping), format, false, fullSize)
+      return DecodedFile(
+        image: raw.image(mapping), format: format, isPlain: false, fullSize: fullSize)
     }
-    let (width, height) = (Int(header.width), Int(header.height))
+    let width = Int(header.width)
+    let height = Int(header.height)
     var pixels = [UInt8](repeating: 0, count: width * height * 3)
     let count = pixels.count
     var info = comd_image_info()
@@ -70,7 +80,8 @@ public struct Image: Hashable, Sendable {
       format.decoder, fileBytes, fileBytes.count, UInt32(side), &pixels, count, &info)
     try check(decoded, info, name, fileBytes.count, limit)
     let image = Image(width: width, height: height, pixels: pixels)
-    return (image, format, info.is_plain != 0, fullSize)
+    return DecodedFile(
+      image: image, format: format, isPlain: info.is_plain != 0, fullSize: fullSize)
   }
 
   static func readHeader(

@@ -1,4 +1,4 @@
-import CImages
+import CComdImages
 
 /// An image format that `Image.decode` reads.
 public enum ImageFormat: String, CaseIterable, Sendable {

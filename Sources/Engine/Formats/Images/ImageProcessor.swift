@@ -1,4 +1,4 @@
-internal import CImages
+internal import CComdImages
 
 /// What a vision tower reads: an image, or the tiles of one.
 public struct PixelValues: Hashable, Sendable {
@@ -48,7 +48,8 @@ public struct ImageProcessor: Hashable, Sendable {
     var padsBatches = false
     /// It tiles images by `resolutions`.
     var hasResolutions = false
-    /// Nil: `size` is a shortest edge, or a height and a width, and there is no `TileRule`.
+    /// Reads the rules for sizes. If it is nil, `size` is a shortest edge, or a height and a width,
+    /// and there is no `TileRule`.
     var readSizes: (@Sendable (ConfigObject) throws(FormatError) -> SizeRules)?
 
     static let all = families.flatMap(\.processors)
@@ -80,9 +81,10 @@ public struct ImageProcessor: Hashable, Sendable {
   public var kind: Kind
   public var resize: Resize
   public var filter = ResampleFilter.bicubic
-  /// Nil: no crop. Images that are smaller than the crop get a black border.
+  /// The size of the crop, or nil if there is none. Images that are smaller than the crop get a
+  /// black border.
   public var crop: Size?
-  /// Nil: values stay 0…255.
+  /// The factor for every value. If it is nil, the values stay in 0…255.
   public var rescaleFactor: Double? = 1.0 / 255
   /// Applied to rescaled values, per channel; nil: no normalisation.
   public var normalization: Normalization?
@@ -115,10 +117,10 @@ public struct ImageProcessor: Hashable, Sendable {
       self.deviation = deviation
     }
 
-    /// For CLIP's training images.
+    /// The statistics of CLIP's training images.
     public static let clip = Normalization(
       mean: [0.48145466, 0.4578275, 0.40821073], deviation: [0.26862954, 0.26130258, 0.27577711])
-    /// For ImageNet.
+    /// The statistics of ImageNet.
     public static let imageNet = Normalization(
       mean: [0.485, 0.456, 0.406], deviation: [0.229, 0.224, 0.225])
     /// Maps 0…1 to −1…1.

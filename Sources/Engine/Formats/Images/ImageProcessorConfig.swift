@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 extension ImageProcessor {
   /// Reads the `image_processor` of `processor_config.json` or, without it,
@@ -8,7 +8,8 @@ extension ImageProcessor {
   /// - Returns: nil if the folder has no settings for images: a processor_config.json need not
   ///   have any.
   public static func find(in folder: String) throws(FormatError) -> ImageProcessor? {
-    let (combined, own) = (folder + "/processor_config.json", folder + "/preprocessor_config.json")
+    let combined = folder + "/processor_config.json"
+    let own = folder + "/preprocessor_config.json"
     if isThere(combined), let inner = try ConfigObject(path: combined).object("image_processor") {
       return try ImageProcessor(inner)
     }

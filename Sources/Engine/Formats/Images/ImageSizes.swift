@@ -1,7 +1,8 @@
 extension ImageProcessor.Resize {
   /// The size that an image gets, rounded as in `transformers`.
   func size(of image: ImageProcessor.Size) -> ImageProcessor.Size {
-    let (short, long) = (min(image.width, image.height), max(image.width, image.height))
+    let short = min(image.width, image.height)
+    let long = max(image.width, image.height)
     switch self {
     case .none: return image
     case .exact(let size): return size
@@ -13,8 +14,10 @@ extension ImageProcessor.Resize {
     case .area(let pixels, let patch, let merge):
       // `smart_resize` refuses an image that is 200 times as long as wide. Here it is squeezed.
       let edges = [Double(short), Double(min(long, 200 * short))]
-      let (unit, area) = (Double(patch * merge), edges[0] * edges[1])
-      let (least, most) = (Double(pixels.lowerBound), Double(pixels.upperBound))
+      let unit = Double(patch * merge)
+      let area = edges[0] * edges[1]
+      let least = Double(pixels.lowerBound)
+      let most = Double(pixels.upperBound)
       var units = edges.map { ($0 / unit).rounded(.toNearestOrEven) }
       let rounded = units[0] * units[1] * unit * unit
       if rounded > most {
@@ -70,7 +73,8 @@ public enum TileRule: Hashable, Sendable {
       }
       // Among equals the larger one wins, if the image fills more than half of it.
       return grids.reduce(grids[0]) { best, grid in
-        let (old, new) = (abs(image.ratio - best.ratio), abs(image.ratio - grid.ratio))
+        let old = abs(image.ratio - best.ratio)
+        let new = abs(image.ratio - grid.ratio)
         let isFilled = 2 * image.height * image.width > edge * edge * grid.height * grid.width
         return new < old || new == old && isFilled ? grid : best
       }
@@ -118,7 +122,8 @@ extension ImageProcessor {
   public static let paddedSideMax = 4_096
 
   private func sizeBeforePadding(_ image: Size) -> Size {
-    let (short, long) = (min(image.width, image.height), max(image.width, image.height))
+    let short = min(image.width, image.height)
+    let long = max(image.width, image.height)
     guard pads, long > Self.paddedSideMax else { return image }
     return image.oriented(
       short: max(1, short * Self.paddedSideMax / long), long: Self.paddedSideMax)
@@ -179,29 +184,6 @@ extension ImageProcessor {
     let square = Size(height: side, width: side)
     processor.resize = kind.crops ? .shortestEdge(side) : .exact(square)
     processor.crop = kind.crops ? square : nil
-    return processor
-  }
-
-  /// The processor for a vision tower whose input has `edge` pixels per side, not `old`. It makes
-  /// one tile of every image.
-  public func oneTile(of edge: Int, insteadOf old: Int) -> ImageProcessor {
-    func scaled(_ size: Size) -> Size {
-      Size(height: max(edge, size.height * edge / old), width: max(edge, size.width * edge / old))
-    }
-    var processor = self
-    processor.crop = crop.map(scaled)
-    switch resize {
-    case .shortestEdge(let pixels): processor.resize = .shortestEdge(max(edge, pixels * edge / old))
-    case .longestEdge: processor.resize = .longestEdge(edge)
-    case .exact(let size): processor.resize = .exact(scaled(size))
-    case .none, .area: break
-    }
-    switch tileRule {
-    case .whole: processor.tileRule = .whole(edge: edge)
-    case .covering: processor.tileRule = .covering(edge: edge)
-    case .closestRatio: processor.tileRule = .closestRatio(edge: edge, tiles: 1...1)
-    case nil: break
-    }
     return processor
   }
 }

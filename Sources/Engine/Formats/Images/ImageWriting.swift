@@ -1,9 +1,10 @@
-import CImages
+import CComdImages
 
 extension Image {
   /// The image as a PNG file; the same bytes for the same pixels on one version of libpng.
   public func png() -> [UInt8] {
-    let (width, height) = (UInt32(width), UInt32(height))
+    let width = UInt32(width)
+    let height = UInt32(height)
     var count = 0
     _ = unsafe comd_png_encode(pixels, width, height, nil, &count)
     return unsafe [UInt8](unsafeUninitializedCapacity: count) { png, written in

@@ -1,4 +1,4 @@
-import CImages
+import CComdImages
 
 /// A PNG or TIFF with 16 bits or an alpha channel, before a `PixelMapping` is applied to it.
 struct RawImage {

@@ -1,4 +1,4 @@
-internal import CImages
+internal import CComdImages
 internal import Glibc
 
 /// The filters of Pillow that image processors use, with Pillow's numbers.

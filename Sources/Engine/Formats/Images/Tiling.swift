@@ -19,8 +19,10 @@ public struct TiledFeatures: Hashable, Sendable {
   ) {
     tileRows = resolution.height / tile
     tileColumns = resolution.width / tile
-    let (down, across) = (tileRows * side, tileColumns * side)
-    let (height, width) = (Double(image.height), Double(image.width))
+    let down = tileRows * side
+    let across = tileColumns * side
+    let height = Double(image.height)
+    let width = Double(image.width)
     if width / height > Double(across) / Double(down) {
       lines = middle(of: down, filled: height * (Double(across) / width))
       columns = 0..<across
@@ -54,7 +56,8 @@ extension ImageProcessor.Size {
     }
     var best = resolutions[0]
     for target in resolutions.dropFirst() {
-      let (new, old) = (kept(target), kept(best))
+      let new = kept(target)
+      let old = kept(best)
       let wastesLess = target.width * target.height < best.width * best.height
       if new > old || new == old && wastesLess { best = target }
     }
@@ -84,7 +87,8 @@ extension ImageProcessor {
     let target = size.best(of: resolutions)
     let fitted = size.fitted(to: target)
     let resized = image.resized(width: fitted.width, height: fitted.height, filter)
-    let (top, left) = ((target.height - fitted.height) / 2, (target.width - fitted.width) / 2)
+    let top = (target.height - fitted.height) / 2
+    let left = (target.width - fitted.width) / 2
     var tiles = [image.resized(width: edge, height: edge, filter)]
     for y in stride(from: 0, to: target.height, by: edge) {
       for x in stride(from: 0, to: target.width, by: edge) {

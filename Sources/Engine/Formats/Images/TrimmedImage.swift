@@ -18,7 +18,8 @@ extension Image {
       ink[1][pixel / width] += 1
     }
     guard ink[0].contains(where: { $0 > 0 }) else { return self }
-    let (x, y) = (extent(of: ink[0]), extent(of: ink[1]))
+    let x = extent(of: ink[0])
+    let y = extent(of: ink[1])
     if 2 * x.count * y.count > width * height { return self }
     return region(top: y.lowerBound, left: x.lowerBound, .init(height: y.count, width: x.count))
   }
@@ -33,7 +34,8 @@ private func extent(of ink: [Int]) -> Range<Int> {
   let sums = sums(ink)
   let total = sums[sums.count - 1]
   let specks = total / 200
-  let (start, end) = (sums.count { $0 <= specks }, sums.count { $0 < total - specks } + 1)
+  let start = sums.count { $0 <= specks }
+  let end = sums.count { $0 < total - specks } + 1
   let border = max((end - start) / 16, ink.count / 32)
   return max(0, start - border)..<min(ink.count, end + border)
 }

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 /// The `adapter_config.json` of a LoRA adapter in PEFT's format.
 ///
@@ -35,7 +35,7 @@ public struct AdapterConfig: Sendable {
     "use_rslora",
   ]
 
-  /// Nil if the folder has no `adapter_config.json`.
+  /// Reads a folder's `adapter_config.json`, and returns nil if it has none.
   /// - Throws: `FormatError` naming the method or option that is not supported.
   public static func find(in folder: String) throws(FormatError) -> AdapterConfig? {
     let path = folder + "/" + fileName

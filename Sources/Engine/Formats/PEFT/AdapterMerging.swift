@@ -130,7 +130,8 @@ extension TensorStore {
       try checkNumbers(name, shape: found)
       return try floats(name)
     }
-    let (a, b): ([Float], [Float])
+    let a: [Float]
+    let b: [Float]
     if isEmbedding {
       // PEFT stores the factors of the table's transpose.
       a = transposed(try values(second, [weight[1], rank]), columns: rank)

@@ -77,7 +77,8 @@ func addScaled(
 func dot(_ x: UnsafeBufferPointer<Float>, _ y: UnsafeBufferPointer<Float>) -> Float {
   precondition(x.count == y.count, "equal lengths expected")
   typealias Lanes = SIMD16<Float>
-  let (left, right) = (UnsafeRawBufferPointer(x), UnsafeRawBufferPointer(y))
+  let left = UnsafeRawBufferPointer(x)
+  let right = UnsafeRawBufferPointer(y)
   let whole = x.count - x.count % Lanes.scalarCount
   var lanes = Lanes.zero
   for index in stride(from: 0, to: whole, by: Lanes.scalarCount) {

@@ -1,4 +1,4 @@
-import ModelTypes
+import ComdModelTypes
 
 /// Decodes stored elements to f32, exactly as ggml and its `gguf` Python package do.
 ///

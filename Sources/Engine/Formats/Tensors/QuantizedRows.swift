@@ -1,7 +1,7 @@
-public import ModelTypes
+public import ComdModelTypes
 
 extension TensorEncoding {
-  /// Nil for encodings that are not quantised.
+  /// The format of the quantization, or nil for an encoding that is not quantized.
   public var quantization: QuantizationFormat? {
     switch self {
     case .q40: QuantizationFormat(bits: 4, block: 32, hasOffsets: false, scales: .f16)
@@ -50,7 +50,8 @@ extension QuantizedRow {
     if let minimum { offsets[block] = half(bytes, minimum) }
     let fifth = high.map { word32(bytes, $0) }
     for index in 0..<16 {
-      var (a, b) = (bytes[low + index] & 0xF, bytes[low + index] >> 4)
+      var a = bytes[low + index] & 0xF
+      var b = bytes[low + index] >> 4
       if let fifth {
         a |= UInt8(fifth >> UInt32(index) & 1) << 4
         b |= UInt8(fifth >> UInt32(index + 16) & 1) << 4
@@ -63,7 +64,8 @@ extension QuantizedRow {
   private mutating func superBlock(
     _ bytes: Span<UInt8>, _ block: Int, _ source: Int, high: Int?, low: Int
   ) {
-    (scales[block], offsets[block]) = (half(bytes, source), -half(bytes, source + 2))
+    scales[block] = half(bytes, source)
+    offsets[block] = -half(bytes, source + 2)
     for group in 0..<8 {
       let (scale, minimum) = sixBitPair(bytes, source + 4, group)
       scaleSteps[block * 8 + group] = Int8(scale)
@@ -83,8 +85,10 @@ extension QuantizedRow {
     }
     // Four bits of a code are in the first 128 bytes of the block, the upper two in the next 64.
     for group in 0..<8 {
-      let (part, quarter) = (group / 4, group % 4)
-      let (low, high) = (source + part * 64 + quarter % 2 * 32, source + 128 + part * 32)
+      let part = group / 4
+      let quarter = group % 4
+      let low = source + part * 64 + quarter % 2 * 32
+      let high = source + 128 + part * 32
       store(at: block * 256 + group * 32) { index in
         fields(bytes, low + index, from: quarter / 2 * 4, bits: 4)
           | fields(bytes, high + index, from: 2 * quarter, bits: 2) << 4

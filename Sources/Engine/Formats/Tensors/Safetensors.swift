@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 extension TensorStore {
   /// Longer headers are rejected, as in the reference implementation.
@@ -23,7 +23,8 @@ extension TensorStore {
   /// Opens the weights of a Hugging Face folder: `model.safetensors` or, without it, the shards
   /// that `model.safetensors.index.json` names, as `transformers` does.
   public init(folder: String) throws(FormatError) {
-    let (whole, index) = (folder + "/model.safetensors", folder + "/model.safetensors.index.json")
+    let whole = folder + "/model.safetensors"
+    let index = folder + "/model.safetensors.index.json"
     if isThere(whole) {
       try self.init(safetensors: whole)
       return
@@ -181,7 +182,7 @@ private func integers(_ value: JSONValue?) -> [Int]? {
   return integers.count == values.count ? integers : nil
 }
 
-/// By their `dtype`.
+/// The supported encodings, by their `dtype`.
 let safetensorsEncodings: [String: TensorEncoding] = {
   var table: [String: TensorEncoding] = ["F32": .f32, "F16": .f16, "BF16": .bf16]
   let others = [

@@ -32,7 +32,7 @@ public struct TensorStore: Sendable {
 
   /// The folder or file that it was opened from.
   public let origin: String
-  /// In ascending order.
+  /// The names of all tensors, in ascending order.
   public let names: [String]
   let entries: [String: Entry]
 

@@ -25,7 +25,8 @@ struct AddedTokens: Sendable {
   let special: Set<Int32>
   /// The texts of normalised tokens, by id: they are decoded in their normalised form.
   let normalizedTexts: [Int32: String]
-  /// By their first character; the longest first, so that the first match is the right one.
+  /// The tokens by their first character. The longest comes first, so that the first match is the
+  /// right one.
   private let matchers: [Unicode.Scalar: [(token: AddedToken, scalars: [Unicode.Scalar])]]
 
   init(_ tokens: [AddedToken], normalizers: [Normalizer] = []) {
@@ -64,9 +65,8 @@ struct AddedTokens: Sendable {
       }
       let match = index..<index + scalars.count
       index = match.upperBound
-      if token.isSpecial && !parsesSpecialTokens || token.isSingleWord && !isWord(text, match) {
-        continue
-      }
+      if token.isSpecial, !parsesSpecialTokens { continue }
+      if token.isSingleWord, !isWord(text, match) { continue }
       var start = match.lowerBound
       if token.stripsLeft {
         while start > done && text[start - 1].properties.isWhitespace { start -= 1 }

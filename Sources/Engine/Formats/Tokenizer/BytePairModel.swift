@@ -1,5 +1,5 @@
 import HeapModule
-import Locks
+import ComdLocks
 
 /// Byte-pair encoding: merges the neighbouring pair with the lowest rank until no merge applies.
 ///

@@ -1,9 +1,10 @@
-import JSON
+import ComdJSON
 
 /// The template from a separate file, which takes precedence over `tokenizer_config.json`. As for
 /// the processors of transformers, `chat_template.json` comes before `chat_template.jinja`.
 func templateText(inFolder folder: String) throws(FormatError) -> String? {
-  let (inJSON, path) = (folder + "/chat_template.json", folder + "/chat_template.jinja")
+  let inJSON = folder + "/chat_template.json"
+  let path = folder + "/chat_template.jinja"
   if isThere(inJSON), let text = try templateText(ConfigObject(path: inJSON)) { return text }
   guard isThere(path) else { return nil }
   // The model can be used without its template, so a file that is not UTF-8 counts as none.

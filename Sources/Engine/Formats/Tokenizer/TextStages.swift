@@ -97,7 +97,8 @@ private func cut(
   _ text: [Unicode.Scalar], behind end: [Unicode.Scalar]
 ) -> [[Unicode.Scalar]] {
   var pieces: [[Unicode.Scalar]] = []
-  var (start, index) = (0, 0)
+  var start = 0
+  var index = 0
   while index < text.count {
     if text[index...].starts(with: end) {
       index += end.count

@@ -14,7 +14,8 @@ enum TokenDecoder: Hashable, Sendable {
     case .byteLevel:
       return [String(decoding: tokens.flatMap { ByteAlphabet.decode($0) }, as: UTF8.self)]
     case .replace(let pattern, let content):
-      let (pattern, content) = (Array(pattern.unicodeScalars), Array(content.unicodeScalars))
+      let pattern = Array(pattern.unicodeScalars)
+      let content = Array(content.unicodeScalars)
       return tokens.map { string(replacing(pattern, content, in: Array($0.unicodeScalars))) }
     case .byteFallback: return decodeFallback(tokens)
     case .fuse: return [tokens.joined()]

@@ -16,7 +16,7 @@ public struct Tokenizer: Sendable {
   /// Tokens use GPT-2's byte-level alphabet.
   let isByteLevel: Bool
   let model: Model
-  /// Nil: tokens are joined with spaces.
+  /// The steps that turn tokens into text. If this is nil, tokens are joined with spaces.
   let decoders: [TokenDecoder]?
   /// The tokens of `usualRoles`, and of those that a processor asks for, such as `boi_token`.
   var roles: [String: String] = [:]

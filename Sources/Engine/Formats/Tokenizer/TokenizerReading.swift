@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 extension Tokenizer {
   static let fileBytesMax = 256 << 20

@@ -1,4 +1,4 @@
-import JSON
+import ComdJSON
 
 extension Tokenizer {
   /// Writes `tokenizer.json` and `tokenizer_config.json` so that `transformers` opens the folder.

@@ -16,7 +16,7 @@ struct Vocabulary: Sendable {
   static let idMax = 1 << 22
 
   private(set) var ids: [TokenText: Int32] = [:]
-  /// By id; nil in a gap.
+  /// The text of each token by its id, or nil for an id that no token has.
   private(set) var texts: [String?] = []
 
   /// Adds a token; the same token may be added twice.

@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 /// Multihead attention pooling: one learned query attends to an image's patches, and a feed-forward
 /// block follows.
@@ -7,8 +7,8 @@ import Kernels
 /// - Source: Lee et al. 2019 (Set Transformer); transformers,
 ///   `SiglipMultiheadAttentionPoolingHead`.
 struct PoolingTensors<Tensor> {
-  /// (hiddenSize): the input of the query.
-  let probe: Tensor
+  /// (hiddenSize): the learned input of the query, which `transformers` calls `probe`.
+  let queryInput: Tensor
   var queryKeyValue, output: LinearTensors<Tensor>
   let norm: NormTensors<Tensor>
   var first, second: LinearTensors<Tensor>
@@ -18,8 +18,9 @@ struct PoolingTensors<Tensor> {
     let names = config.encoder.family.tensorNames
     guard config.hasAttentionPooling, let pooling = names.pooling else { return nil }
     let name = names.baseModel + pooling
-    let (columns, hidden) = (config.encoder.hiddenSize, config.encoder.intermediateSize)
-    probe = take("\(name).probe", [1, 1, columns])
+    let columns = config.encoder.hiddenSize
+    let hidden = config.encoder.intermediateSize
+    queryInput = take("\(name).probe", [1, 1, columns])
     let fused = "\(name).attention.in_proj_"
     queryKeyValue = LinearTensors(
       name: fused + "weight", weight: take(fused + "weight", [3 * columns, columns]),
@@ -34,13 +35,13 @@ struct PoolingTensors<Tensor> {
 
 /// The activations of attention pooling, for B images with T tokens in all; all in the arena.
 ///
-/// The kernels have a query for each key. So every token of an image gets the probe's query, and
+/// The kernels have a query for each key. So every token of an image gets the learned query, and
 /// the first one's result is used. That adds about 1 % to the encoder's FLOPs.
 struct PoolingState {
   let layout: AttentionLayout
   /// The first token of each image.
   let firstRows: [Int32]
-  /// (T + 1, hiddenSize): the tokens, then the probe.
+  /// (T + 1, hiddenSize): the tokens, then the input of the query.
   let input: FloatBuffer
   /// The rows of the fused projection that are the queries, the keys and the values.
   let sources: [[Int32]]
@@ -54,7 +55,8 @@ struct PoolingState {
 extension VisionTower {
   /// - Parameter x: (T, hiddenSize), the same number of tokens for each image.
   func pool(_ x: FloatBuffer, images: Int, _ weights: PoolingTensors<FloatBuffer>) -> PoolingState {
-    let (rows, inner) = (x.count / columns, config.intermediateSize)
+    let rows = x.count / columns
+    let inner = config.intermediateSize
     func floats(_ count: Int) -> FloatBuffer { arena.floats(count * columns) }
     let state = PoolingState(
       layout: .full(Array(repeating: rows / images, count: images)),
@@ -66,8 +68,9 @@ extension VisionTower {
       normed: floats(images), hidden: arena.floats(images * inner),
       activated: arena.floats(images * inner), output: floats(images))
     state.input[0..<x.count].copy(from: x)
-    state.input[x.count..<state.input.count].copy(from: weights.probe)
-    let (fused, parts) = (floats(3 * (rows + 1)), state.queryKeyValue)
+    state.input[x.count..<state.input.count].copy(from: weights.queryInput)
+    let fused = floats(3 * (rows + 1))
+    let parts = state.queryKeyValue
     weights.queryKeyValue.apply(state.input, into: fused, rows: rows + 1, on: compute)
     for (part, ids) in zip(parts, state.sources) {
       gatherRows(into: part, fused, ids: ids, columns: columns)
@@ -93,18 +96,22 @@ extension VisionTower {
     _ d: FloatBuffer, _ state: PoolingState, _ weights: PoolingTensors<FloatBuffer>,
     dx: FloatBuffer, gradient: PoolingTensors<FloatBuffer>
   ) {
-    let (images, rows) = (state.firstRows.count, state.layout.rows)
-    let (dHidden, dBranch) = (arena.floats(state.hidden.count), arena.floats(d.count))
+    let images = state.firstRows.count
+    let rows = state.layout.rows
+    let dHidden = arena.floats(state.hidden.count)
+    let dBranch = arena.floats(d.count)
     back(weights.second, state.activated, dy: d, dx: dHidden, gradient.second, rows: images)
     activateBackward(dx: dHidden, dy: dHidden, state.hidden, activation, on: compute)
     back(weights.first, state.normed, dy: dHidden, dx: dBranch, gradient.first, rows: images)
     normBackward(weights.norm, state.attended, dy: dBranch, addingTo: d, gradient.norm)
     back(weights.output, state.pooled, dy: d, dx: dBranch, gradient.output, rows: images)
-    let (dValues, dFused) = (arena.floats(dx.count), arena.floats(3 * state.input.count))
+    let dValues = arena.floats(dx.count)
+    let dFused = arena.floats(3 * state.input.count)
     for buffer in [dValues, dFused] { buffer.fill(0) }
     scatterAddRows(into: dValues, dBranch, ids: state.firstRows, columns: columns, on: compute)
-    let (parts, dParts) = (state.queryKeyValue, (0..<3).map { _ in arena.floats(dx.count) })
-    Kernels.attentionBackward(
+    let parts = state.queryKeyValue
+    let dParts = (0..<3).map { _ in arena.floats(dx.count) }
+    ComdKernels.attentionBackward(
       dq: dParts[0], dk: dParts[1], dv: dParts[2], dOut: dValues, out: state.values,
       logSumExp: state.logSumExp, q: parts[0], k: parts[1], v: parts[2], state.layout, shape,
       on: compute)
@@ -116,6 +123,6 @@ extension VisionTower {
       weights.queryKeyValue, state.input, dy: dFused, dx: dInput, gradient.queryKeyValue,
       rows: rows + 1)
     add(into: dx, dInput[0..<dx.count], on: compute)
-    add(into: gradient.probe, dInput[dx.count..<dInput.count], on: compute)
+    add(into: gradient.queryInput, dInput[dx.count..<dInput.count], on: compute)
   }
 }

@@ -1,6 +1,6 @@
-public import Formats
-import Kernels
-import ModelTypes
+public import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 extension ClassifierConfig {
   /// A feature extractor, from the config of any model that has a vision encoder. Reads no weights.
@@ -21,15 +21,18 @@ extension ClassifierConfig {
     guard var encoder = model.tower, encoder.family.imageProcessor != nil else {
       throw failure("another model", expected: "a vision encoder: DINOv2, SigLIP or CLIP")
     }
-    let (depth, patch) = (encoder.layerCount, encoder.patchSize)
-    let (side, layers) = (side ?? min(224, encoder.imageSize), layers ?? depth)
+    let depth = encoder.layerCount
+    let patch = encoder.patchSize
+    let side = side ?? min(224, encoder.imageSize)
+    let layers = layers ?? depth
     guard side >= patch, side <= min(4_096, 64 * patch), (1...depth).contains(layers) else {
       throw failure(
         "\(side) pixels and \(layers) layers",
         expected: "\(patch) to \(64 * patch) pixels and at most \(depth) layers")
     }
     let pools = layers == depth && model.vlm == nil ? try encoder.hasPooling(in: folder) : false
-    (encoder.imageSize, encoder.layerCount) = (side / patch * patch, layers)
+    encoder.imageSize = side / patch * patch
+    encoder.layerCount = layers
     let earlier = Set([depth / 3, 2 * depth / 3]).filter((1..<layers).contains).sorted()
     self.init(encoder: encoder, featureLayers: earlier + [layers], hasAttentionPooling: pools)
   }
@@ -46,20 +49,23 @@ extension Model {
     pixelMapping: PixelMapping = .standard
   ) throws -> Model {
     let stored = try StoredModel(path)
-    let (encoder, names) = (config.encoder, config.encoder.family.tensorNames)
+    let encoder = config.encoder
+    let names = config.encoder.family.tensorNames
     guard let original = stored.config.tower, var processor = encoder.family.imageProcessor,
       let table = ParameterLayout(.classifier(config))[names.baseModel + names.positions]
     else { preconditionFailure("the config was made from this model") }
     let source = try stored.encoderTensors(prefix: names.baseModel)
-    let (old, side) = (
-      original.imageSize / encoder.patchSize, encoder.imageSize / encoder.patchSize
-    )
-    let (columns, classRows) = (encoder.hiddenSize, encoder.traits.classRows)
+    let originalSide = original.imageSize / encoder.patchSize
+    let side = encoder.imageSize / encoder.patchSize
+    let columns = encoder.hiddenSize
+    let classRows = encoder.traits.classRows
     try source.require(
-      table.name, shape: table.shape.dropLast(2) + [classRows + old * old, columns])
+      table.name,
+      shape: table.shape.dropLast(2) + [classRows + originalSide * originalSide, columns])
     let positions = FloatBuffer(zeros: table.range.count)
-    try PositionTable(side: old, gridRows: side, gridColumns: side, classRows: classRows).resize(
-      into: positions, FloatBuffer(source.floats(table.name)), columns: columns, on: Compute())
+    try PositionTable(side: originalSide, gridRows: side, gridColumns: side, classRows: classRows)
+      .resize(
+        into: positions, FloatBuffer(source.floats(table.name)), columns: columns, on: Compute())
     var added = [(TensorShape(name: table.name, shape: table.shape), positions.array)]
     if let heads {
       var values = [heads.weight, heads.bias][...]

@@ -1,6 +1,6 @@
-import Formats
-public import Kernels
-public import ModelTypes
+import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 extension Model {
   /// A classifier as an ONNX graph. Its input `pixel_values` is (batch, 3, side, side), as the
@@ -16,13 +16,16 @@ extension Model {
     guard let config = config.classifier, let tower = visionTensors(), let last = tower.outputNorm,
       let heads = LinearTensors(headsOf: config, layout.taker(of: parameters)), isTrainable
     else { preconditionFailure("a classifier with heads expected") }
-    let (encoder, builder) = (config.encoder, GraphBuilder(served, on: compute))
+    let encoder = config.encoder
+    let builder = GraphBuilder(served, on: compute)
     let pooling = PoolingTensors(config, layout.taker(of: parameters))
-    var (x, features) = (builder.embed("pixel_values", tower), [String]())
+    var x = builder.embed("pixel_values", tower)
+    var features = [String]()
     for (index, layer) in tower.layers.enumerated() {
       x = builder.layer(x, layer)
       guard config.featureLayers.contains(index + 1) else { continue }
-      let (tokens, first) = (builder.norm(x, last), encoder.traits.classRows)
+      let tokens = builder.norm(x, last)
+      let first = encoder.traits.classRows
       if let pooling, index + 1 == encoder.layerCount {
         features.append(builder.pool(tokens, pooling))
       } else if first > 0 {
@@ -60,7 +63,9 @@ private final class GraphBuilder {
 
   init(_ served: Model, on compute: Compute) {
     guard let tower = served.config.tower else { preconditionFailure("a classifier expected") }
-    (config, coded, self.compute) = (tower, served.coded, compute.with(matmul: served.matmulFormat))
+    config = tower
+    coded = served.coded
+    self.compute = compute.with(matmul: served.matmulFormat)
   }
 
   func embed(_ pixels: String, _ tower: VisionTensors<FloatBuffer>) -> String {
@@ -92,8 +97,8 @@ private final class GraphBuilder {
   }
 
   func pool(_ x: String, _ pooling: PoolingTensors<FloatBuffer>) -> String {
-    let probe = constant(pooling.probe.array, [1, 1, columns])
-    let parts = [probe, x, x].enumerated().map { part, input in
+    let queryInput = constant(pooling.queryInput.array, [1, 1, columns])
+    let parts = [queryInput, x, x].enumerated().map { part, input in
       linear(input, pooling.queryKeyValue, outputs: part * columns..<(part + 1) * columns)
     }
     let attended = attention(parts, pooling.output)
@@ -129,13 +134,13 @@ private final class GraphBuilder {
   }
 
   func linear(_ x: String, _ layer: Linear, outputs: Range<Int>? = nil) -> String {
-    let (inputs, outputs) = (layer.weight.count / layer.outputs, outputs ?? 0..<layer.outputs)
+    let inputs = layer.weight.count / layer.outputs
+    let outputs = outputs ?? 0..<layer.outputs
     // The layer's response to the identity, which no precision rounds, is its transposed weight.
-    let (identity, weight) = (
-      FloatBuffer(zeros: inputs * inputs), FloatBuffer(zeros: layer.weight.count)
-    )
+    let identity = FloatBuffer(zeros: inputs * inputs)
+    let weight = FloatBuffer(zeros: layer.weight.count)
     for index in 0..<inputs { identity[index * (inputs + 1)] = 1 }
-    Kernels.linear(
+    ComdKernels.linear(
       into: weight, identity, weight: layer.weight, packed: coded[layer.name], bias: nil,
       rows: inputs,
       on: coded[layer.name] == nil ? compute.with(matmul: .f32) : compute)
@@ -145,7 +150,8 @@ private final class GraphBuilder {
   }
 
   func norm(_ x: String, _ norm: NormTensors<FloatBuffer>) -> String {
-    let (weight, bias) = (constant(norm.weight.array), constant(norm.bias.array))
+    let weight = constant(norm.weight.array)
+    let bias = constant(norm.bias.array)
     return graph.add(
       "LayerNormalization", x, weight, bias, with: ["epsilon": .float(Float(config.normEpsilon))])
   }

@@ -1,6 +1,6 @@
-public import Formats
-public import Kernels
-public import ModelTypes
+public import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 /// Fine-tunes all weights of a classifier, with the cross-entropy of each head.
 ///
@@ -23,7 +23,9 @@ public final class ClassifierTrainer {
   /// Nil unless the model is a classifier with heads.
   public init?(_ model: Model, compute: Compute) {
     guard let heads = LinearHeads(model) else { return nil }
-    (self.model, self.heads, self.compute) = (model, heads, compute.with(matmul: .f32))
+    self.model = model
+    self.heads = heads
+    self.compute = compute.with(matmul: .f32)
     encoder = PooledEncoder(model, on: compute)
   }
 
@@ -53,13 +55,14 @@ public final class ClassifierTrainer {
     return sum
   }
 
-  /// - Returns: the loss.
+  /// Runs the forward and the backward pass, adds to the gradient, and returns the summed loss.
   private func backward(_ samples: ArraySlice<Sample>, _ gradient: TakeTensor<FloatBuffer>)
     -> Double
   {
-    let (arena, rows) = (encoder.tower.arena, samples.count)
+    let arena = encoder.tower.arena
+    let rows = samples.count
     let state = encoder.forward(samples.map(\.image), keepsLayers: true)
-    // The logits; then their gradient.
+    // This buffer first holds the logits, which are then replaced by their gradient.
     let logits = arena.floats(rows * heads.bias.count)
     linear(
       into: logits, state.features, weight: heads.weight, bias: heads.bias, rows: rows, on: compute)
@@ -67,7 +70,8 @@ public final class ClassifierTrainer {
     for (sample, row) in zip(samples, logits.split(into: rows)) {
       precondition(sample.targets.count == row.count, "a target for each class expected")
       for range in heads.ranges {
-        let (head, targets) = (row[range], sample.targets[range])
+        let head = row[range]
+        let targets = sample.targets[range]
         loss -= zip(heads.logprobs(ofLogits: head, on: compute), targets)
           .reduce(0) { $0 + $1.0 * Double($1.1) }
         // The kernel subtracts a one-hot target from the softmax; these targets are soft.

@@ -1,5 +1,5 @@
-public import Formats
-public import Kernels
+public import ComdFormats
+public import ComdKernels
 
 /// The heads of a classifier: one linear layer, whose outputs are divided among several softmaxes.
 public struct LinearHeads: Sendable {
@@ -12,7 +12,9 @@ public struct LinearHeads: Sendable {
 
   public init(sizes: [Int], weight: FloatBuffer, bias: FloatBuffer) {
     precondition(bias.count == sizes.reduce(0, +), "a bias for each class expected")
-    (self.sizes, self.weight, self.bias) = (sizes, weight, bias)
+    self.sizes = sizes
+    self.weight = weight
+    self.bias = bias
   }
 
   /// A view of a model's heads; nil if it has none.
@@ -39,14 +41,14 @@ public struct LinearHeads: Sendable {
 
   /// The logprob of each class of each head, in nats. They are bit-identical on every machine.
   ///
-  /// - Parameter compute: multiplying in f32.
+  /// - Parameter compute: it has to multiply in f32.
   public func logprobs(_ features: [Float], on compute: Compute) -> [[Double]] {
     let logits = FloatBuffer(zeros: bias.count)
     linear(into: logits, FloatBuffer(features), weight: weight, bias: bias, rows: 1, on: compute)
     return ranges.map { logprobs(ofLogits: logits[$0], on: compute) }
   }
 
-  /// The classes of each head.
+  /// For each head, the range of its classes among the classes of all heads.
   var ranges: [Range<Int>] {
     var end = 0
     return sizes.map { size in
@@ -67,7 +69,7 @@ extension LinearTensors {
   /// The name under which `transformers` looks for them.
   static var headsName: String { "classifier" }
 
-  /// Nil for a classifier without heads.
+  /// Takes the tensors of the heads, and returns nil for a classifier that has none.
   init?(headsOf config: ClassifierConfig, _ take: TakeTensor<Tensor>) {
     if config.headSizes.isEmpty { return nil }
     self.init(Self.headsName, out: config.classCount, in: config.featureCount, bias: true, take)

@@ -1,5 +1,5 @@
-public import Formats
-public import Kernels
+public import ComdFormats
+public import ComdKernels
 
 /// The body of a classifier: pixels in, one vector of features for each image out. See
 /// `ClassifierConfig`.
@@ -20,12 +20,14 @@ public struct PooledEncoder {
 
   /// - Precondition: the model is a classifier.
   public init(_ model: Model, on compute: Compute) {
-    let (compute, isPacked) = (compute.with(matmul: model.matmulFormat), !model.isTrainable)
+    let compute = compute.with(matmul: model.matmulFormat)
+    let isPacked = !model.isTrainable
     guard let config = model.config.classifier,
       let tower = VisionTower(model, isPacked: isPacked, compute: compute, arena: Arena())
     else { preconditionFailure("a classifier expected") }
     let pooling = PoolingTensors(config, model.layout.taker(of: model.parameters))
-    (self.config, self.tower) = (config, tower)
+    self.config = config
+    self.tower = tower
     self.pooling =
       isPacked ? pooling?.packed(Packing(coded: model.coded, compute: compute)) : pooling
   }
@@ -73,7 +75,9 @@ public struct PooledEncoder {
   ///   - d: the gradient of `state.features`.
   ///   - gradient: views of the gradient of the model's parameters, which is added to.
   func backward(_ d: FloatBuffer, _ state: State, gradient: TakeTensor<FloatBuffer>) {
-    let (arena, compute, encoder) = (tower.arena, tower.compute, config.encoder)
+    let arena = tower.arena
+    let compute = tower.compute
+    let encoder = config.encoder
     let dTower = VisionTensors(encoder.family.tensorNames.baseModel, encoder, gradient)
     let dOutput = arena.floats(state.tower.output.count)
     dOutput.fill(0)
@@ -111,16 +115,28 @@ public struct PooledEncoder {
     return Array(zip(outputs.dropFirst() + [outputs[0]], config.featureRanges))
   }
 
-  /// For each image, views of a layer's tokens and of their features; empty where it has none.
-  private func parts(of tokens: FloatBuffer, _ features: FloatBuffer, _ range: Range<Int>) -> [(
-    classToken: FloatBuffer, patches: FloatBuffer, summary: FloatBuffer, mean: FloatBuffer
-  )] {
+  /// Views of one image's tokens after a layer, and of the features that are computed from them.
+  private struct ImageViews {
+    /// This is empty if the encoder has no class token.
+    var classToken: FloatBuffer
+    var patches: FloatBuffer
+    /// The class token or the result of attention pooling. It is empty if there is neither.
+    var summary: FloatBuffer
+    /// The mean of the patches.
+    var mean: FloatBuffer
+  }
+
+  /// Splits a layer's tokens, and its `range` of the features, into the views of each image.
+  private func parts(
+    of tokens: FloatBuffer, _ features: FloatBuffer, _ range: Range<Int>
+  ) -> [ImageViews] {
     let images = features.count / config.featureCount
-    let (first, mean) = (
-      config.encoder.traits.classRows * tower.columns, range.suffix(tower.columns)
-    )
-    return zip(tokens.split(into: images), features.split(into: images)).map {
-      ($0[0..<first], $0[first..<$0.count], $1[range.lowerBound..<mean.lowerBound], $1[mean])
+    let first = config.encoder.traits.classRows * tower.columns
+    let mean = range.suffix(tower.columns)
+    return zip(tokens.split(into: images), features.split(into: images)).map { tokens, features in
+      ImageViews(
+        classToken: tokens[0..<first], patches: tokens[first..<tokens.count],
+        summary: features[range.lowerBound..<mean.lowerBound], mean: features[mean])
     }
   }
 }

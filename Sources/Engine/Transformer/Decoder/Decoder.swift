@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 /// The attention shape and the rotary angles of one layer.
 struct LayerAttention {
@@ -20,9 +20,9 @@ struct Decoder {
   private let codedEmbedding: PackedMatrix?
   /// The embedding, if it is read from its file.
   private let embeddingRows: TensorRows?
-  /// For layers with full causal attention.
+  /// The attention of the layers with full causal attention.
   private var whole: LayerAttention
-  /// For layers with a sliding window.
+  /// The attention of the layers with a sliding window.
   private var windowed: LayerAttention
   private let windowedLayers: Set<Int>
   /// Added to norm weights: 1 in architectures that store them minus one, otherwise 0.
@@ -281,7 +281,7 @@ extension Decoder {
     let logSumExp = arena.floats(pass.count * shape.heads)
     let shape = attention(in: index).shape
     let state = forward(index, x, into: y, pass) { out, q, k, v in
-      Kernels.attention(
+      ComdKernels.attention(
         into: out, logSumExp: logSumExp, q: q, k: k, v: v, layout, shape, on: compute)
     }
     return (state, logSumExp)

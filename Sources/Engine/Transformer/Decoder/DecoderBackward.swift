@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 extension Decoder {
   /// The backward pass through all layers.
@@ -71,7 +71,8 @@ extension Decoder {
     _ layout: AttentionLayout, _ pass: DecoderRows, _ gradient: LayerGradient
   ) {
     let layer = weights.layers[index]
-    let (shape, rotary) = (attention(in: index).shape, pass.rotary ?? attention(in: index).rotary)
+    let shape = attention(in: index).shape
+    let rotary = pass.rotary ?? attention(in: index).rotary
     let rows = pass.count
     let dAttended = arena.floats(rows * shape.columns)
     let dQuery = arena.floats(rows * shape.columns)
@@ -83,7 +84,7 @@ extension Decoder {
       d, state.attentionOutput, layer.attentionOutputNorm, gradient.tensors?.attentionOutputNorm)
     back(
       .output, of: index, state.attentionValues, dy: dOutput, dx: dAttended, gradient, rows: rows)
-    Kernels.attentionBackward(
+    ComdKernels.attentionBackward(
       dq: dQuery, dk: dKey, dv: dValue, dOut: dAttended, out: state.attentionValues,
       logSumExp: logSumExp, q: state.query, k: state.key, v: state.value, layout, shape,
       on: compute)

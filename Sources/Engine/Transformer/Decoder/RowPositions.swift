@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 /// Position ids for M-RoPE. Text tokens have the same id on all three axes, as do image tokens in
 /// models with one axis. With three axes, an image's tokens share one temporal id and count rows
@@ -33,7 +33,8 @@ struct RowPositions {
 
   mutating func append(_ image: ImageLayout) {
     for run in image.runs {
-      let (start, count) = (next, Int32(run.rows))
+      let start = next
+      let count = Int32(run.rows)
       for row in 0..<count {
         var position = Position(time: start + row)
         if let length = image.lineLength.map(Int32.init) {

@@ -1,5 +1,5 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
 /// Requests with constrained decoding. Each is split into one request per reachable branch of its
 /// token tree. These share the prompt, so each computes only a few tokens of its own.
@@ -11,8 +11,8 @@ struct ConstrainedRequests {
     var promptTokens: Int
     /// Makes the request for a branch; its id is assigned later.
     var request: (TokenTree.Branch) -> RunningRequest
-    /// The logprobs of each finished branch; an inner nil marks a branch pruned as too unlikely.
-    var known: [Int: [Double]?] = [:]
+    /// The result of each finished branch, by its index.
+    var known: [Int: TokenTree.BranchResult] = [:]
     /// Branches that are being computed, by request id.
     var asked: [Int: Int] = [:]
     /// The cost of the finished branches.
@@ -32,6 +32,9 @@ struct ConstrainedRequests {
   private var entries: [Int: Entry] = [:]
   /// Branch requests have negative ids, which callers never use.
   private var lastID = 0
+
+  /// Whether an id is that of a branch's request, and not one that a caller has chosen.
+  static func isBranch(_ id: Int) -> Bool { id < 0 }
 
   func contains(_ id: Int) -> Bool { entries[id] != nil }
 
@@ -54,18 +57,20 @@ struct ConstrainedRequests {
     guard let id = entries.first(where: { $0.value.asked[request] != nil })?.key,
       let branch = entries[id]?.asked.removeValue(forKey: request)
     else { return nil }
-    guard case .success(let answer) = result else { return .ended((id, result, cost)) }
+    guard case .success(let answer) = result else {
+      return .ended(Generator.Ended(id: id, result: result, cost: cost))
+    }
     entries[id]?.cost += cost
-    entries[id]?.known[branch] = .some(answer.probabilities)
+    entries[id]?.known[branch] = .computed(answer.probabilities)
     let further = askFurther(id)
     guard let entry = entries[id] else { return nil }
     if !entry.asked.isEmpty { return .continues(further) }
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
-    let known = entry.tree.branches.indices.map { entry.known[$0] ?? nil }
+    let known = entry.tree.branches.indices.map { entry.known[$0]?.logProbabilities }
     whole.probabilities = entry.tree.probabilities(known, temperature: entry.temperature)
     let reported = entry.tree.probabilities(known, temperature: entry.reportedTemperature)
     whole.choiceLogprobs = reported.map { log($0) }
-    return .ended((id, .success(whole), entry.cost))
+    return .ended(Generator.Ended(id: id, result: .success(whole), cost: entry.cost))
   }
 
   /// Requests for new branches, once it is known that the model may reach them.
@@ -79,7 +84,7 @@ struct ConstrainedRequests {
         let reported = entry.tree.chance(of: index, entry.known, entry.reportedTemperature)
       else { continue }
       guard max(chance, reported) >= TokenTree.chanceMin else {
-        entry.known[index] = .some(nil)
+        entry.known[index] = .pruned
         continue
       }
       lastID -= 1

@@ -1,4 +1,4 @@
-public import ModelTypes
+public import ComdModelTypes
 
 /// A generation request: the prompt and its sampling parameters.
 public struct GenerationInput: Sendable {
@@ -60,7 +60,7 @@ public struct TokenChoice: Hashable, Sendable {
     public var logProbability: Double
   }
   public var chosen: Candidate
-  /// In descending order.
+  /// The most probable tokens, in descending order.
   public var topLogprobs: [Candidate]
 }
 

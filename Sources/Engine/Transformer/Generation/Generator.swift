@@ -1,6 +1,6 @@
-import Formats
-public import ModelTypes
-public import Kernels
+import ComdFormats
+public import ComdModelTypes
+public import ComdKernels
 
 /// The inference engine, with continuous batching and chunked prefill: requests join and leave at
 /// every step, and prompts are prefilled in chunks while other requests decode.
@@ -27,7 +27,7 @@ public final class Generator {
   var images = ImageNumbers()
   var pool: PagePool
   var prefixes: PrefixCache
-  /// In order of arrival.
+  /// The running requests, in order of arrival.
   var requests: [RunningRequest] = []
   var constrained = ConstrainedRequests()
   /// The batch of a step, reused between steps to avoid allocations.
@@ -38,8 +38,13 @@ public final class Generator {
   /// The sum over all requests that have ended.
   public private(set) var cost = WorkCost()
 
-  /// The result of a request: an answer or `NotFinite`.
-  public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>, cost: WorkCost)
+  /// A request that has ended.
+  public struct Ended: Sendable {
+    public var id: Int
+    /// The answer, or `NotFinite`.
+    public var result: Result<GeneratedAnswer, any Error>
+    public var cost: WorkCost
+  }
 
   /// A request waits for a shared prefix that another is computing only if it saves this many
   /// tokens.
@@ -134,7 +139,8 @@ public final class Generator {
       throw InputError.tooLong(positions: new.prompt.rows, limit: contextMax)
     }
     if let schema = new.request.schema {
-      let (size, last) = (model.text.vocabularySize, schema.table.bytes.count - 1)
+      let size = model.text.vocabularySize
+      let last = schema.table.bytes.count - 1
       guard last < size else {
         throw InputError.tokenOutsideVocabulary(Int32(last), vocabulary: size)
       }
@@ -184,7 +190,9 @@ public final class Generator {
       let cost = place(of: id).map { requests[$0].cost } ?? WorkCost()
       self.cost += cost
       defer { remove(id) }
-      guard id < 0 else { return ended.append((id, result, cost)) }
+      guard ConstrainedRequests.isBranch(id) else {
+        return ended.append(Ended(id: id, result: result, cost: cost))
+      }
       switch constrained.take(id, result, cost) {
       case nil: break
       case .continues(let requests):
@@ -252,7 +260,9 @@ extension Generator {
       next.prompt.keys.starts(with: ended.prompt.keys)
     else { return false }
     var next = next
-    (next.hasBegun, next.pages, next.length) = (true, ended.pages, ended.length)
+    next.hasBegun = true
+    next.pages = ended.pages
+    next.length = ended.length
     next.cost.tokensRead = next.prompt.rows - ended.length
     requests[place] = next
     scheduler.replace(
@@ -288,7 +298,8 @@ extension Generator {
 
   /// Adds a prompt's computed tokens to the prefix cache; only whole pages until prefill completes.
   func share(_ place: Int) {
-    let (keys, length) = (requests[place].prompt.keys, requests[place].length)
+    let keys = requests[place].prompt.keys
+    let length = requests[place].length
     let rows = length < keys.count ? length / pool.layout.rows * pool.layout.rows : keys.count
     prefixes.keep(keys, rows: rows, pages: requests[place].pages, in: &pool)
   }

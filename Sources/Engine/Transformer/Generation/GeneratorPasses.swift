@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 // MARK: - Prompts
 
@@ -32,7 +32,8 @@ extension Generator {
       }
       var stopwatch = Stopwatch()
       cost.imagesCached = max(0, cost.imagesCached - 1)
-      let (layout, width) = (prepared.layout, projector.levels * projector.outputs)
+      let layout = prepared.layout
+      let width = projector.levels * projector.outputs
       let embeddings = FloatBuffer(zeros: layout.rows * width)
       arena.scope {
         let state = tower.frozenForward([pixels], grids: [grid], cost: &cost)
@@ -144,7 +145,8 @@ extension Generator {
   /// - Parameter x: (tokens, hiddenSize), overwritten.
   /// - Returns: (tokens, hiddenSize), the last layer's output.
   private func runLayers(_ x: FloatBuffer, _ rows: DecoderRows) -> FloatBuffer {
-    var (current, next) = (x, arena.floats(x.count))
+    var current = x
+    var next = arena.floats(x.count)
     for index in decoder.weights.layers.indices {
       let shape = decoder.attention(in: index).shape
       arena.scope {

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// A bounded pool of KV cache pages, allocated lazily.
 ///

@@ -1,4 +1,4 @@
-import ModelTypes
+import ComdModelTypes
 
 /// A tree of cached prompt prefixes: a node is a KV cache page, and its ancestors are the pages
 /// before it.
@@ -41,7 +41,10 @@ struct PrefixCache {
   private var newest: Int?
   private var uses: UInt64 = 0
 
-  init(pagesMax: Int, pageRows: Int) { (self.pagesMax, self.pageRows) = (pagesMax, pageRows) }
+  init(pagesMax: Int, pageRows: Int) {
+    self.pagesMax = pagesMax
+    self.pageRows = pageRows
+  }
 
   var count: Int { nodes.count - free.count }
 
@@ -173,10 +176,12 @@ struct PrefixCache {
   }
 
   private mutating func unlink(_ node: Int) {
-    let (older, newer) = (nodes[node].older, nodes[node].newer)
+    let older = nodes[node].older
+    let newer = nodes[node].newer
     if let older { nodes[older].newer = newer } else if oldest == node { oldest = newer }
     if let newer { nodes[newer].older = older } else if newest == node { newest = older }
-    (nodes[node].older, nodes[node].newer) = (nil, nil)
+    nodes[node].older = nil
+    nodes[node].newer = nil
   }
 }
 

@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 /// A request in a generator, waiting or running.
 struct RunningRequest {
@@ -13,12 +13,12 @@ struct RunningRequest {
   private var schema: SchemaConstraint?
   /// Whether it is running, with its pages reserved.
   var hasBegun = false
-  /// In order of positions.
+  /// The pages of the request's KV cache, in the order of their positions.
   var pages: [PagePool.Page] = []
   /// Positions whose keys and values are in the pages.
   var length = 0
   var tokens: [Int32] = []
-  /// One for each of `tokens`.
+  /// The logprob of each of `tokens`.
   var logprobs: [Double] = []
   var choices: [TokenChoice] = []
   /// Tokens whose probabilities are requested instead of an answer.

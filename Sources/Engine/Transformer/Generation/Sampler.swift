@@ -1,6 +1,6 @@
-import ModelTypes
+import ComdModelTypes
 import Foundation
-import Kernels
+import ComdKernels
 
 /// How the tokens of one answer are sampled.
 public struct SamplingParameters: Hashable, Sendable {
@@ -101,7 +101,8 @@ struct Sampler {
 
   /// - Parameter weights: (V) logits, which are replaced by unnormalized probabilities.
   private mutating func draw(_ weights: inout [Double], best: Int32) -> Int32 {
-    let (largest, least) = (weights[Int(best)], topKThreshold(weights))
+    let largest = weights[Int(best)]
+    let least = topKThreshold(weights)
     var total = 0.0
     for id in weights.indices {
       weights[id] = weights[id] < least ? 0 : exp((weights[id] - largest) / parameters.temperature)

@@ -1,4 +1,4 @@
-public import Schemas
+public import ComdSchemas
 
 /// Constrained decoding for one request: the output is a document of a JSON schema.
 ///
@@ -16,7 +16,8 @@ public struct SchemaConstraint: Sendable {
   public init(_ schema: JSONSchema, _ table: TokenTable) throws(InputError) {
     matcher = JSONMatcher(schema)
     guard let ending = table.spell(matcher.completion) else { throw .schemaUnspellable }
-    (self.table, self.ending) = (table, ending[...])
+    self.table = table
+    self.ending = ending[...]
   }
 
   /// A token limit with which the document can be completed.
@@ -49,7 +50,8 @@ public struct SchemaConstraint: Sendable {
     if let next = state(after: token), let rest = table.spell(next.completion),
       rest.count < remaining
     {
-      (matcher, ending) = (next, rest[...])
+      matcher = next
+      ending = rest[...]
       return token
     }
     isEnding = true

@@ -42,7 +42,7 @@ struct StepScheduler {
   let batchMax: Int
   /// The token budget of a step; an image with bidirectional attention is never split to fit it.
   let rowsMax: Int
-  /// By priority, then arrival.
+  /// The waiting requests, ordered by priority and then by arrival.
   private(set) var waiting: [Entry] = []
   private(set) var running: [Entry] = []
   private var arrivals = 0
@@ -50,7 +50,8 @@ struct StepScheduler {
   /// - Precondition: `rowsMax > batchMax`, so that a full decode batch leaves a budget for prefill.
   init(batchMax: Int, rowsMax: Int) {
     precondition(batchMax > 0 && rowsMax > batchMax, "\(rowsMax) rows for \(batchMax) requests")
-    (self.batchMax, self.rowsMax) = (batchMax, rowsMax)
+    self.batchMax = batchMax
+    self.rowsMax = rowsMax
   }
 
   /// - Parameters:

@@ -1,11 +1,12 @@
-public import Formats
-import ModelTypes
-import Schemas
+public import ComdFormats
+import ComdModelTypes
+import ComdSchemas
 
 /// The bytes of a tokenizer's text tokens, sorted so that those with a common prefix are adjacent.
 /// Building it takes up to a second: keep one per model.
 public struct TokenTable: Sendable {
-  /// By id; empty for special tokens, which are never part of a document.
+  /// The bytes of each token by its id. They are empty for special tokens, which are never part of
+  /// a document.
   let bytes: [[UInt8]]
   /// `shared`: the length of the prefix in common with the entry before.
   private let sorted: [(token: Int32, shared: Int)]
@@ -45,7 +46,8 @@ public struct TokenTable: Sendable {
 
   /// Tokens with exactly these bytes, each as long as possible; nil if that leaves a rest.
   func spell(_ text: [UInt8]) -> [Int32]? {
-    var (tokens, rest) = ([Int32](), text[...])
+    var tokens = [Int32]()
+    var rest = text[...]
     while !rest.isEmpty {
       guard let token = longestPrefix(of: rest) else { return nil }
       tokens.append(token)
@@ -55,7 +57,8 @@ public struct TokenTable: Sendable {
   }
 
   private func longestPrefix(of text: ArraySlice<UInt8>) -> Int32? {
-    var (low, found) = (0, Int32?.none)
+    var low = 0
+    var found = Int32?.none
     for length in 1...text.count {
       // Binary search for the first entry that does not precede this prefix.
       let prefix = text.prefix(length)

@@ -34,7 +34,8 @@ public struct TokenTree: Sendable {
   /// - Returns: nil if there are no replies, or if one is empty.
   public init?(_ replies: [[Int32]], scoring: Scoring = .branches) {
     guard let first = replies.first?.first, replies.allSatisfy({ !$0.isEmpty }) else { return nil }
-    (self.replies, self.scoring) = (replies, scoring)
+    self.replies = replies
+    self.scoring = scoring
     var next: [[Int32]: Set<Int32>] = [:]
     for reply in replies {
       for place in reply.indices { next[Array(reply[..<place]), default: []].insert(reply[place]) }
@@ -55,19 +56,36 @@ public struct TokenTree: Sendable {
 
   /// The probability that the model reaches a branch.
   ///
-  /// - Parameter known: log probabilities of earlier branches; an inner nil: it was pruned.
+  /// What has become of a branch that needs no more computation.
+  enum BranchResult {
+    /// The log probability of each of the branch's `next` tokens.
+    case computed([Double])
+    /// The model is so unlikely to reach the branch that it was not computed.
+    case pruned
+
+    var logProbabilities: [Double]? {
+      switch self {
+      case .computed(let values): values
+      case .pruned: nil
+      }
+    }
+  }
+
+  /// The probability that the model reaches a branch.
+  ///
+  /// - Parameter known: the results of earlier branches, by their index.
   /// - Returns: nil if an earlier branch on the path is not known yet.
-  func chance(of branch: Int, _ known: [Int: [Double]?], _ temperature: Double) -> Double? {
+  func chance(of branch: Int, _ known: [Int: BranchResult], _ temperature: Double) -> Double? {
     // Nothing is pruned; all branches wait for the first, which prefills the prompt.
     if scoring == .sequences { return branch == 0 || known[0] != nil ? 1 : nil }
     let prefix = branches[branch].prefix
     var chance = 1.0
     for (index, earlier) in branches.enumerated()
     where earlier.prefix.count < prefix.count && prefix.starts(with: earlier.prefix) {
-      guard let values = known[index] else { return nil }
-      guard let values, let place = earlier.next.firstIndex(of: prefix[earlier.prefix.count]) else {
-        return 0
-      }
+      guard let result = known[index] else { return nil }
+      guard case .computed(let values) = result,
+        let place = earlier.next.firstIndex(of: prefix[earlier.prefix.count])
+      else { return 0 }
       chance *= weights(values, mayEnd: earlier.mayEnd, temperature).next[place]
     }
     return chance

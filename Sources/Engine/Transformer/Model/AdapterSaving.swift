@@ -1,9 +1,9 @@
 import Dispatch
-public import Formats
+public import ComdFormats
 import Foundation
-import Kernels
-import Locks
-import ModelTypes
+import ComdKernels
+import ComdLocks
+import ComdModelTypes
 
 extension Model {
   /// The highest rank of an exported adapter, which is also the highest that vLLM serves.
@@ -38,7 +38,8 @@ extension Model {
       let module = moduleName(String(parameter.name.dropLast(".weight".count)))
       let a: [[Float]] = factors[parameter.name]?.a ?? []
       let b: [[Float]] = factors[parameter.name]?.b ?? []
-      let (outputs, inputs) = (parameter.shape[0], parameter.shape[1])
+      let outputs = parameter.shape[0]
+      let inputs = parameter.shape[1]
       // Layers of a lower rank are padded with zeros.
       func value(_ vectors: [[Float]], _ vector: Int, _ index: Int) -> Float {
         vector < vectors.count ? vectors[vector][index] : 0

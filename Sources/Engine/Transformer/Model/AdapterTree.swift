@@ -1,5 +1,5 @@
-import Formats
-import ModelTypes
+import ComdFormats
+import ComdModelTypes
 
 extension AdaptedLayer {
   /// Its module path within a block, as in tensor names.
@@ -11,7 +11,8 @@ extension AdaptedLayer {
   }
 
   func size(in config: DecoderConfig) -> (outputs: Int, inputs: Int) {
-    let (columns, hidden) = (config.hiddenSize, config.intermediateSize)
+    let columns = config.hiddenSize
+    let hidden = config.intermediateSize
     let queries = config.headCount * config.headSize
     let keys = config.keyValueHeadCount * config.headSize
     return switch self {

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 extension FloatBuffer {
   /// A view of some rows of a matrix.

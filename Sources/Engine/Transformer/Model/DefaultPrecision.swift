@@ -1,5 +1,5 @@
-public import Kernels
-public import ModelTypes
+public import ComdKernels
+public import ComdModelTypes
 
 extension ModelOutline {
   /// Models with fewer parameters stay in f32: the error of the other precisions was measured only

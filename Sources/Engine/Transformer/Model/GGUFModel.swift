@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 
 /// A model in GGUF: the language model's file and, for a vision-language model, its `mmproj` file.
 struct GGUFModel {
@@ -14,14 +14,17 @@ struct GGUFModel {
     var tensors = try file.huggingFaceTensors()
     let projector = try GGUFProjector.find(beside: file, text)
     if let projector {
-      let (alone, within) = (TensorPrefixes.standalone, projector.config.prefixes)
+      let alone = TensorPrefixes.standalone
+      let within = projector.config.prefixes
       let language = try tensors.renamed { name in
         name == alone.head ? within.head : within.decoder + name.dropFirst(alone.decoder.count)
       }
       tensors = language.merging(try Self.visionTensors(projector))
     }
     config = projector.map { ModelConfig.visionLanguage($0.config) } ?? .decoder(text)
-    (self.file, self.projector, self.tensors) = (file, projector, tensors)
+    self.file = file
+    self.projector = projector
+    self.tensors = tensors
   }
 
   var paths: [String] { file.files + (projector?.file.files ?? []) }
@@ -37,7 +40,8 @@ struct GGUFModel {
 
   /// Undoes what the export did to the tensors of tower and projector.
   private static func visionTensors(_ projector: GGUFProjector) throws(FormatError) -> TensorStore {
-    let (vlm, stored) = (projector.config, projector.file.tensors)
+    let vlm = projector.config
+    let stored = projector.file.tensors
     var list = TensorList(precision: .f32)
     list.addVision(vlm) { name, shape in
       GGUFTensor(name: name, shape: shape, encoding: .f32) { _ in 0 }

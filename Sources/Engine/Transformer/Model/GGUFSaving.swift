@@ -1,6 +1,6 @@
-public import Formats
+public import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 
 extension Model {
   /// Writes the files that llama.cpp loads: the language model and, if the model has them, tower
@@ -88,7 +88,8 @@ struct TensorList {
 
   mutating func add(_ decoder: DecoderTensors<GGUFTensor>, _ config: DecoderConfig) {
     let plus: Float = config.traits.normsAddOne ? 1 : 0
-    let (size, isInterleaved) = (config.headSize, config.architecture.gguf.interleavesRope)
+    let size = config.headSize
+    let isInterleaved = config.architecture.gguf.interleavesRope
     func rotated(_ row: Int) -> Int {
       let (pair, half) = (row % size).quotientAndRemainder(dividingBy: 2)
       return isInterleaved ? row - row % size + half * size / 2 + pair : row
@@ -121,7 +122,8 @@ struct TensorList {
 
   mutating func add(_ tower: VisionTensors<GGUFTensor>, _ config: VisionConfig) {
     // Each frame has its own tensor.
-    let (frames, area) = (config.traits.frames, config.patchSize * config.patchSize)
+    let frames = config.traits.frames
+    let area = config.patchSize * config.patchSize
     var patches = tower.patches.weight
     patches.shape = [config.hiddenSize, config.channelCount, config.patchSize, config.patchSize]
     for frame in 0..<frames {

@@ -35,7 +35,7 @@ func controlGroupLeftBytes(groups: String, root: String) -> Int? {
   }
 }
 
-/// Of a file whose lines start with a name and a number.
+/// Reads a file whose lines start with a name and a number.
 private func numbers(_ path: String) -> [Substring: Int] {
   (text(path) ?? "").split(separator: "\n").reduce(into: [:]) { numbers, line in
     let words = line.split { $0 == " " || $0 == ":" }
@@ -45,7 +45,8 @@ private func numbers(_ path: String) -> [Substring: Int] {
 
 private func text(_ path: String) -> String? { try? String(contentsOfFile: path, encoding: .utf8) }
 
-/// Also nil for `max`, which means no limit.
+/// Reads a file with one number. It returns nil for an unreadable file, and for `max`, which means
+/// no limit.
 private func number(_ path: String) -> Int? {
   text(path).flatMap { Int($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
 }

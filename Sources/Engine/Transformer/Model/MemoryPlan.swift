@@ -1,6 +1,6 @@
-public import Formats
-public import Kernels
-public import ModelTypes
+public import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 /// What is known about a model before it is loaded: its config, and which matrices are quantised. A
 /// folder with only `config.json` is enough.
@@ -42,7 +42,8 @@ public struct ModelOutline: Sendable {
 
   /// - Parameter config: any model, also a standalone vision encoder.
   public init(_ config: ModelConfig, _ imageProcessor: ImageProcessor? = nil) {
-    (self.config, self.imageProcessor) = (config, imageProcessor)
+    self.config = config
+    self.imageProcessor = imageProcessor
     layout = ParameterLayout(config)
     coded = [:]
   }
@@ -254,7 +255,8 @@ public struct MemoryShortage: Error, Hashable, Sendable, CustomStringConvertible
   public var allowed: Int
 
   public init(needed: GenerationMemory, allowed: Int) {
-    (self.needed, self.allowed) = (needed, allowed)
+    self.needed = needed
+    self.allowed = allowed
   }
 
   public var description: String {
@@ -367,7 +369,8 @@ extension ModelOutline {
   /// - Parameter keeps: whether there is a backward pass through the layers.
   private func decoderFloats(rows: Int, keeps: Bool, gradientCheckpointing: Bool) -> Int {
     guard let text = config.decoder else { return 0 }
-    let (columns, inner) = (text.hiddenSize, text.intermediateSize)
+    let columns = text.hiddenSize
+    let inner = text.intermediateSize
     let queries = text.headCount * text.headSize
     let keys = text.keyValueHeadCount * text.headSize
     var state = columns + 2 * queries + 2 * keys + 2 * inner + text.headCount

@@ -1,6 +1,6 @@
-public import Formats
-public import Kernels
-public import ModelTypes
+public import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 /// A model in memory: its config, and one f32 vector with all its parameters.
 ///

@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 extension Model {
   /// Initializes new LoRA adapters.
@@ -27,10 +27,12 @@ extension Model {
   /// place is lost. 0 without adapters.
   public var adapterShareKeptInBF16: Double {
     guard adapters != nil, let compute = try? Compute() else { return 0 }
-    var (kept, all) = (0.0, 0.0)
+    var kept = 0.0
+    var all = 0.0
     for parameter in layout.parameters
     where tensor(parameter.name.dropLast("weight".count) + "lora_A.weight") != nil {
-      let (old, new) = (parameters[parameter.range], merged(parameter, on: compute))
+      let old = parameters[parameter.range]
+      let new = merged(parameter, on: compute)
       let rounded = FloatBuffer(new.array)
       roundToBF16(rounded, on: compute)
       for index in 0..<old.count {
@@ -45,11 +47,13 @@ extension Model {
   /// A tensor W with its adapter, if it has one: `W + (alpha / rank)·B·A` in new memory, computed
   /// in f32.
   func merged(_ parameter: ParameterLayout.Parameter, on compute: Compute) -> FloatBuffer {
-    let (weight, layer) = (parameters[parameter.range], parameter.name.dropLast("weight".count))
+    let weight = parameters[parameter.range]
+    let layer = parameter.name.dropLast("weight".count)
     guard let adapters, let a = tensor(layer + "lora_A.weight"),
       let b = tensor(layer + "lora_B.weight")
     else { return weight }
-    let (sum, scaled) = (FloatBuffer(zeros: weight.count), FloatBuffer(zeros: b.count))
+    let sum = FloatBuffer(zeros: weight.count)
+    let scaled = FloatBuffer(zeros: b.count)
     sum.copy(from: weight)
     scaled.copy(from: b)
     scale(scaled, by: adapters.scale, on: compute)

@@ -1,6 +1,6 @@
-public import Formats
-import Kernels
-public import ModelTypes
+public import ComdFormats
+import ComdKernels
+public import ComdModelTypes
 
 /// The given parts do not fit together.
 public enum AssemblyError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -97,7 +97,8 @@ extension Model {
     guard let encoder = ImageEmbedder(self, on: compute), let tower = vlm?.tower else {
       preconditionFailure("a model without a tower has no projector")
     }
-    let (channels, side) = (tower.channelCount, tower.imageSize)
+    let channels = tower.channelCount
+    let side = tower.imageSize
     var stream = SeededRandom(seed: seed ^ fnv1a("noise".utf8))
     // Uniform with variance 1, like normalised pixels.
     let values = (0..<channels * side * side).map { _ in

@@ -1,4 +1,4 @@
-public import Formats
+public import ComdFormats
 
 /// A model's FLOPs for a sample with one image. Forecasts and the report of a run count them in the
 /// same way: matmuls only, at two per multiply-add.
@@ -12,7 +12,9 @@ public struct ModelCost: Sendable {
   private let text: DecoderConfig
 
   init(_ config: ModelConfig, _ input: (tiles: Int, patches: Int), imageTokens: Int) {
-    (tiles, self.imageTokens, text) = (input.tiles, imageTokens, config.text)
+    tiles = input.tiles
+    self.imageTokens = imageTokens
+    text = config.text
     let layers = config.towerOutputs?.layers ?? 0
     let tile = config.tower?.forwardOperations(patches: input.patches, layers: layers)
     tower = Double(input.tiles) * (tile ?? 0)
@@ -38,7 +40,8 @@ extension DecoderConfig {
 
   /// FLOPs of all layers for some positions of a sequence. Sliding windows are ignored.
   func layerOperations(_ positions: Range<Int>) -> Double {
-    let (queries, keys) = (headCount * headSize, keyValueHeadCount * headSize)
+    let queries = headCount * headSize
+    let keys = keyValueHeadCount * headSize
     let matrices = Double(hiddenSize) * Double(2 * queries + 2 * keys + 3 * intermediateSize)
     let meanKeys = Double(positions.lowerBound + positions.upperBound + 1) / 2
     return 2 * Double(layerCount * positions.count) * (matrices + 2 * Double(queries) * meanKeys)
@@ -51,7 +54,8 @@ extension DecoderConfig {
 extension VisionConfig {
   /// FLOPs of a forward pass over one image or tile, without its class token.
   public func forwardOperations(patches: Int, layers: Int) -> Double {
-    let (rows, width) = (Double(patches), Double(hiddenSize))
+    let rows = Double(patches)
+    let width = Double(hiddenSize)
     let layer = 4 * width * width + 2 * width * Double(intermediateSize) + 2 * rows * width
     let embedding = Double(channelCount * patchSize * patchSize) * width
     return 2 * rows * (Double(layers) * layer + embedding)

@@ -1,15 +1,15 @@
 import Dispatch
-public import Formats
-import Locks
+public import ComdFormats
+import ComdLocks
 
 /// The files of a model that generates text, opened: the config, the tokenizer and the headers of
 /// the weights have been read and checked, but not the weights themselves.
 public struct ModelFiles: Sendable {
   public let path: String
   public let config: ModelConfig
-  /// Nil where a folder has no `tokenizer.json`.
+  /// The tokenizer, or nil if the model's folder has no `tokenizer.json`.
   public let tokenizer: Tokenizer?
-  /// Nil where a folder has no settings of an image processor.
+  /// The image processor, or nil if the model's folder has no settings for one.
   public let imageProcessor: ImageProcessor?
   let generationConfig: GenerationConfig
   /// Named as in `ParameterLayout`, with a PEFT adapter's changes.
@@ -25,7 +25,9 @@ public struct ModelFiles: Sendable {
     // Before the weights are looked for, which a wrong model need not have.
     if try isModelFolder(path) { _ = try ModelConfig(writingText: path) }
     let stored = try StoredModel(path)
-    (self.path, config, tensors) = (path, stored.config, stored.tensors)
+    self.path = path
+    config = stored.config
+    tensors = stored.tensors
     imageProcessor = stored.imageProcessor
     if let gguf = stored.gguf {
       tokenizer = try gguf.tokenizer()

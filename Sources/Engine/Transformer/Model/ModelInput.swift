@@ -1,4 +1,4 @@
-public import Formats
+public import ComdFormats
 
 /// An element of a model's input: one token, or one image with all its features.
 public enum Segment: Hashable, Sendable {

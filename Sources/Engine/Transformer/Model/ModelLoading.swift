@@ -1,7 +1,7 @@
-public import Formats
+public import ComdFormats
 import Foundation
-import Kernels
-public import ModelTypes
+import ComdKernels
+public import ComdModelTypes
 
 extension Model {
   /// Loads a model from a Hugging Face folder (a text decoder or a vision-language model) or a GGUF
@@ -49,7 +49,8 @@ extension Model {
   private mutating func complete(
     from files: ModelFiles, _ towerCache: (any TowerCache)?
   ) throws(FormatError) {
-    (tokenizer, imageProcessor) = (files.tokenizer, files.imageProcessor)
+    tokenizer = files.tokenizer
+    imageProcessor = files.imageProcessor
     generationConfig = files.generationConfig
     cachedTower = try CachedTower(files, in: towerCache)
   }

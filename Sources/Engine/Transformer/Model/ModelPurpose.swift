@@ -1,6 +1,6 @@
-import Formats
-public import Kernels
-public import ModelTypes
+import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 /// What a model is loaded for.
 public enum ModelPurpose: Sendable {

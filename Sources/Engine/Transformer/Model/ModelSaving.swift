@@ -1,6 +1,6 @@
-public import Formats
+public import ComdFormats
 import Foundation
-import Kernels
+import ComdKernels
 
 extension Model {
   /// Writes a Hugging Face folder that `transformers` opens: configuration, weights, generation
@@ -27,7 +27,8 @@ extension Model {
   }
 
   private func saveWeights(to path: String, precision: TensorEncoding) throws {
-    let (compute, added) = (try Compute(), secondLayerOfLinearProjector())
+    let compute = try Compute()
+    let added = secondLayerOfLinearProjector()
     let shapes = layout.parameters.filter { $0.part != .adapters }.map {
       TensorShape(name: $0.name, shape: $0.shape)
     }

@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 // Frozen weights are packed once, so that matmuls read them sequentially instead of repacking them
 // on every call. This doubles their memory; the results are bit-identical.

@@ -1,6 +1,6 @@
-public import Formats
-import Kernels
-public import ModelTypes
+public import ComdFormats
+import ComdKernels
+public import ComdModelTypes
 
 /// The position of every tensor in a model's parameter vector.
 ///
@@ -15,7 +15,7 @@ public struct ParameterLayout: Sendable {
   }
 
   public struct Parameter: Hashable, Sendable {
-    /// As in the files of Hugging Face.
+    /// The parameter's name in the files of Hugging Face.
     public var name: String
     public var shape: [Int]
     public var part: Part
@@ -23,7 +23,7 @@ public struct ParameterLayout: Sendable {
     public var range: Range<Int>
   }
 
-  /// In the order of the vector.
+  /// The parameters, in the order in which the vector holds them.
   public let parameters: [Parameter]
   /// Values in the vector.
   public let count: Int
@@ -124,14 +124,19 @@ public struct ParameterLayout: Sendable {
 
 extension ParameterLayout {
   /// The size of one part of a model.
-  public typealias PartSize = (part: Part, tensors: Int, parameters: Int)
+  public struct PartSize: Sendable {
+    public var part: Part
+    /// The number of the part's tensors, and of their elements.
+    public var tensors: Int
+    public var parameters: Int
+  }
 
-  /// For each part that the model has, in the order of the vector.
+  /// The size of each part that the model has, in the order of the vector.
   public var partSizes: [PartSize] {
     Part.allCases.compactMap { part in
       let members = parameters.filter { $0.part == part }
       guard !members.isEmpty else { return nil }
-      return (part, members.count, range(of: part).count)
+      return PartSize(part: part, tensors: members.count, parameters: range(of: part).count)
     }
   }
 }

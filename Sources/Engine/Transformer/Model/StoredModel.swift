@@ -1,4 +1,4 @@
-import Formats
+import ComdFormats
 import Foundation
 
 /// The config and the tensors of any kind of model, in a Hugging Face folder or in GGUF. The
@@ -10,14 +10,17 @@ struct StoredModel {
   let imageProcessor: ImageProcessor?
   /// The files that hold the weights.
   let paths: [String]
-  /// Nil for a folder.
+  /// The model's GGUF file, or nil if the model is a folder.
   let gguf: GGUFModel?
 
   init(_ path: String) throws(FormatError) {
     guard try isModelFolder(path) else {
       let model = try GGUFModel(path)
-      (config, tensors, paths) = (model.config, model.tensors, model.paths)
-      (imageProcessor, gguf) = (model.projector?.imageProcessor, model)
+      config = model.config
+      tensors = model.tensors
+      paths = model.paths
+      imageProcessor = model.projector?.imageProcessor
+      gguf = model
       return
     }
     var config = try ModelConfig(folder: path)
@@ -37,7 +40,10 @@ struct StoredModel {
       weights.insert(path + "/" + AdapterConfig.weightsName)
     }
     try checkSecondLayer(config, tensors)
-    (self.config, self.tensors, paths, gguf) = (config, tensors, weights.sorted(), nil)
+    self.config = config
+    self.tensors = tensors
+    paths = weights.sorted()
+    gguf = nil
     imageProcessor = try ImageProcessor.find(in: path)
   }
 

@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 /// The tensors of a model by role, for any kind of handle: ranges of the parameter vector while the
 /// layout is made, views of weights or gradients when it is used.
@@ -112,8 +112,10 @@ struct VisionLayerTensors<Tensor> {
   let feedForwardScale: Tensor?
 
   init(_ name: String, _ config: VisionConfig, _ take: TakeTensor<Tensor>) {
-    let (columns, hidden) = (config.hiddenSize, config.intermediateSize)
-    let (names, bias) = (config.family.tensorNames, config.queryKeyValueBias)
+    let columns = config.hiddenSize
+    let hidden = config.intermediateSize
+    let names = config.family.tensorNames
+    let bias = config.queryKeyValueBias
     func scale(_ part: String) -> Tensor? {
       config.traits.hasLayerScale ? take("\(name).\(part)", [columns]) : nil
     }
@@ -142,15 +144,17 @@ struct VisionTensors<Tensor> {
   var patches: LinearTensors<Tensor>
   /// (classRows + side², hiddenSize), the class token first.
   let positions: Tensor
-  /// Before the first layer; nil without one.
+  /// The norm before the first layer, if the tower has one.
   let inputNorm: NormTensors<Tensor>?
   var layers: [VisionLayerTensors<Tensor>]
-  /// After the last layer; nil without one.
+  /// The norm after the last layer, if the tower has one.
   let outputNorm: NormTensors<Tensor>?
 
   /// - Parameter prefix: what precedes the tower's own tensor names, like `vision_tower.`.
   init(_ prefix: String, _ config: VisionConfig, _ take: TakeTensor<Tensor>) {
-    let (columns, names, traits) = (config.hiddenSize, config.family.tensorNames, config.traits)
+    let columns = config.hiddenSize
+    let names = config.family.tensorNames
+    let traits = config.traits
     let side = config.imageSize / config.patchSize
     let frames = traits.frames > 1 ? [traits.frames] : []
     let batch = names.hasBatchAxis ? [1] : []
@@ -203,14 +207,21 @@ struct ProjectorTensors<Tensor> {
 struct ProjectorLayers<Tensor> {
   /// A LayerNorm or, without a bias, an RMS norm that adds 1 to its weight. The weight is as wide
   /// as a feature, or as each of its patches.
-  var norm: (weight: Tensor, bias: Tensor?, epsilon: Float)?
+  struct Norm {
+    var weight: Tensor
+    var bias: Tensor?
+    var epsilon: Float
+  }
+
+  var norm: Norm?
   var first: LinearTensors<Tensor>
   /// The weight of `first` is (in, out).
   let isTransposed: Bool
   var second: LinearTensors<Tensor>?
 
   init(_ config: VisionLanguageConfig, _ layout: ProjectorLayout, _ take: TakeTensor<Tensor>) {
-    let (inputs, outputs) = (config.featureSize, config.decoder.hiddenSize)
+    let inputs = config.featureSize
+    let outputs = config.decoder.hiddenSize
     let hidden = layout.hiddenSize ?? outputs
     func linear(_ layer: ProjectorLayout.Layer, _ inputs: Int, _ outputs: Int)
       -> LinearTensors<Tensor>
@@ -223,7 +234,8 @@ struct ProjectorLayers<Tensor> {
     norm = layout.norm.map { norm in
       let shape = [norm.isPerPatch ? config.tower.hiddenSize : inputs]
       let weight = take(norm.layer.weight, shape)
-      return (weight, norm.isRMS ? nil : take(norm.layer.bias, shape), norm.epsilon)
+      let bias = norm.isRMS ? nil : take(norm.layer.bias, shape)
+      return Norm(weight: weight, bias: bias, epsilon: norm.epsilon)
     }
     first = linear(layout.first, inputs, hidden)
     second = layout.second.map { linear($0, hidden, outputs) }

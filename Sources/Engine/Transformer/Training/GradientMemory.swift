@@ -1,9 +1,10 @@
-import Kernels
-import ModelTypes
+import ComdKernels
+import ComdModelTypes
 
 /// The ranges of a gradient, grouped by when they are complete.
 struct GradientParts {
-  /// For each layer of the language model; empty if nothing in the layer is trained.
+  /// The ranges of the trained parameters in each layer of the language model. A layer's list is
+  /// empty if nothing in it is trained.
   let layers: [[Range<Int>]]
   /// All parameters that are not in these layers.
   let others: [Range<Int>]
@@ -39,7 +40,7 @@ struct GradientMemory {
     var range: Range<Int>
     var memory: FloatBuffer
   }
-  /// Sorted by range.
+  /// The places, sorted by their range.
   private let places: [Place]
   /// What the layers share; empty in a vector.
   private let layer: FloatBuffer
@@ -47,7 +48,8 @@ struct GradientMemory {
 
   init(vector: FloatBuffer) {
     places = [Place(range: 0..<vector.count, memory: vector)]
-    (layer, others) = (vector[0..<0], vector)
+    layer = vector[0..<0]
+    others = vector
   }
 
   /// Memory for the largest layer, and for all non-layer parameters.
@@ -64,7 +66,8 @@ struct GradientMemory {
     self.places =
       (parts.layers.flatMap { places($0, in: layer) } + places(parts.others, in: others))
       .sorted { $0.range.lowerBound < $1.range.lowerBound }
-    (self.layer, self.others) = (layer, others)
+    self.layer = layer
+    self.others = others
   }
 
   /// - Parameter range: a range of the gradient, within one of those in `GradientParts`.

@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 /// Views of the gradient for the trained parts; nil for frozen ones.
 struct GradientTargets {

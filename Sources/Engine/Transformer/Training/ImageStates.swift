@@ -1,4 +1,4 @@
-public import Kernels
+public import ComdKernels
 
 /// The images of a pass after tower and projector, for additional losses on them.
 public struct ImageStates {

@@ -37,6 +37,7 @@ public struct ParameterGroup: Hashable, Sendable {
   public var range: Range<Int>
   public var learningRateFactor: Double
   public init(_ range: Range<Int>, learningRateFactor: Double = 1) {
-    (self.range, self.learningRateFactor) = (range, learningRateFactor)
+    self.range = range
+    self.learningRateFactor = learningRateFactor
   }
 }

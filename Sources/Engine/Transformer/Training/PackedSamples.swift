@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 /// Several samples, packed into one sequence for a pass.
 struct PackedSamples {

@@ -1,6 +1,6 @@
-import Formats
-public import Kernels
-public import ModelTypes
+import ComdFormats
+public import ComdKernels
+public import ComdModelTypes
 
 /// Computes losses of samples, and their gradients for the trained parts of a model.
 ///
@@ -178,14 +178,16 @@ extension Trainer {
   private func passes(_ samples: [TrainingInput]) throws(InputError) -> [Range<Int>] {
     let imageTokens = model.imageTokensMax
     var ranges: [Range<Int>] = []
-    var (start, total) = (0, 0)
+    var start = 0
+    var total = 0
     for (index, sample) in samples.enumerated() {
       let segments = ([sample.prefix] + sample.branches).joined().map(\.segment)
       try model.check(segments, images: sample.images.count)
       let rows = sample.lengths(rowsPerImage: sample.images.map { _ in imageTokens }).rows
       if index > start && total + rows > rowsPerPass {
         ranges.append(start..<index)
-        (start, total) = (index, 0)
+        start = index
+        total = 0
       }
       total += rows
     }
@@ -236,7 +238,8 @@ extension Trainer {
   private func fillFeatures(
     _ features: FloatBuffer, _ images: [PreparedImage], _ tower: VisionTower, _ projector: Projector
   ) -> VisionState {
-    var (pixels, grids): ([PixelValues], [ImageGrid]) = ([], [])
+    var pixels: [PixelValues] = []
+    var grids: [ImageGrid] = []
     for case .pixels(let values, let grid) in images.map(\.source) {
       pixels.append(values)
       grids.append(grid)
@@ -253,7 +256,8 @@ extension Trainer {
       cost.towerSeconds += stopwatch.lap()
     }
     let computed = projector.selectFeatures(state)
-    var (next, row) = (0, 0)
+    var next = 0
+    var row = 0
     for image in images {
       let count = image.layout.features * projector.featureColumns
       let target = features[row..<row + count]

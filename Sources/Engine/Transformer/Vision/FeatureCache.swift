@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 /// An image of an input, with its pixels or with what was computed from them.
 struct PreparedImage {
@@ -30,7 +30,8 @@ struct FeatureCache {
 
   /// - Parameter countMax: bounds the overhead per entry, which dominates for tiny features.
   init(bytesMax: Int, countMax: Int = .max) {
-    (self.bytesMax, self.countMax) = (bytesMax, countMax)
+    self.bytesMax = bytesMax
+    self.countMax = countMax
   }
 
   mutating func features(of key: String) -> (features: FloatBuffer, layout: ImageLayout)? {

@@ -1,5 +1,5 @@
-public import Formats
-public import Kernels
+public import ComdFormats
+public import ComdKernels
 
 /// A model's vision tower and projector: pixels in, image tokens out.
 ///
@@ -10,11 +10,13 @@ public struct ImageEmbedder {
 
   /// Nil for a model without a vision tower.
   public init?(_ model: Model, on compute: Compute) {
-    let (arena, compute) = (Arena(), compute.with(matmul: model.matmulFormat))
+    let arena = Arena()
+    let compute = compute.with(matmul: model.matmulFormat)
     guard let tower = VisionTower(model, isPacked: true, compute: compute, arena: arena),
       let projector = Projector(model, isPacked: true, compute: compute, arena: arena)
     else { return nil }
-    (self.tower, self.projector) = (tower, projector)
+    self.tower = tower
+    self.projector = projector
   }
 
   /// - Returns: (levels, image tokens, the language model's hidden size), without marker tokens.

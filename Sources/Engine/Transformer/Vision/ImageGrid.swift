@@ -1,4 +1,4 @@
-package import Formats
+package import ComdFormats
 
 /// The grid of patches of an image or tile.
 struct PatchGrid: Hashable {
@@ -18,7 +18,7 @@ struct PatchGrid: Hashable {
 
 /// The patch and tile layout of an image in the vision tower.
 package struct ImageGrid: Hashable, Sendable {
-  /// Of the image, or of each of its tiles.
+  /// The patches of the image, or of each of its tiles.
   let patches: PatchGrid
   /// How many tiles the tower computes for the image.
   let tileCount: Int
@@ -122,7 +122,8 @@ extension VisionLanguageConfig {
       let tiled = TiledFeatures(
         image: size, resolution: size.best(of: resolutions), tile: tower.imageSize,
         side: grid.patches.rows)
-      (grid.tiled, tiles) = (tiled, tiled.tileRows * tiled.tileColumns)
+      grid.tiled = tiled
+      tiles = tiled.tileRows * tiled.tileColumns
     }
     guard pixels.tileCount == 1 + tiles else {
       throw .imageTiles(found: pixels.tileCount, expected: 1 + tiles)

@@ -1,5 +1,5 @@
 import Foundation
-import Kernels
+import ComdKernels
 
 /// A vision tower's position table, resized to another grid of patches.
 ///

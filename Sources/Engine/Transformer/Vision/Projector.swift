@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 /// Turns image features into embeddings: `W x + b`, or `W₂ f(W₁ x + b₁) + b₂`. Some
 /// architectures normalise x first.
@@ -94,13 +94,16 @@ struct Projector {
     gradient: ProjectorTensors<FloatBuffer>
   ) {
     for (level, dy) in dProjected.split(into: levels).enumerated() {
-      let (layers, state, target) = (weights.levels[level], states[level], gradient.levels[level])
+      let layers = weights.levels[level]
+      let state = states[level]
+      let target = gradient.levels[level]
       arena.scope {
         guard let norm = layers.norm else {
           precondition(levels == 1, "projectors with several levels have norms")
           return layersBackward(layers, state, dy: dy, dx: dFeatures, target)
         }
-        let (dNormed, dx) = (arena.floats(state.input.count), arena.floats(state.input.count))
+        let dNormed = arena.floats(state.input.count)
+        let dx = arena.floats(state.input.count)
         dNormed.fill(0)
         layersBackward(layers, state, dy: dy, dx: dNormed, target)
         if norm.bias == nil {
@@ -124,7 +127,8 @@ struct Projector {
     _ layers: ProjectorLayers<FloatBuffer>, _ state: State, dy: FloatBuffer, dx: FloatBuffer?,
     _ gradient: ProjectorLayers<FloatBuffer>
   ) {
-    let (rows, hidden) = (dy.count / outputs, layers.first.outputs)
+    let rows = dy.count / outputs
+    let hidden = layers.first.outputs
     var dFirst = dy
     if let second = layers.second, let target = gradient.second, let activation {
       let activated = arena.floats(state.hidden.count)
@@ -173,7 +177,8 @@ extension Projector {
   ///
   /// - Returns: the gradient of `state.output`, in the arena.
   func selectFeaturesBackward(_ dFeatures: FloatBuffer, _ state: VisionState) -> FloatBuffer {
-    let (ids, dOutput) = (featureRows(state.grids), arena.floats(state.output.count))
+    let ids = featureRows(state.grids)
+    let dOutput = arena.floats(state.output.count)
     dOutput.fill(0)
     if vlm.traits.poolsPatches {
       forEachPooled(ids, dFeatures, dOutput) { feature, patch, weight in
@@ -190,7 +195,8 @@ extension Projector {
     _ body: (_ feature: FloatBuffer, _ patch: FloatBuffer, _ weight: Float) -> Void
   ) {
     for (index, id) in ids.enumerated() {
-      let (feature, patch) = (index / vlm.patchesPerFeature, Int(id))
+      let feature = index / vlm.patchesPerFeature
+      let patch = Int(id)
       body(
         features.rows(feature..<feature + 1, of: patchColumns),
         output.rows(patch..<patch + 1, of: patchColumns),
@@ -205,7 +211,8 @@ extension Projector {
       defer { total += grid.tileCount * (vlm.tower.traits.classRows + grid.patches.count) }
       return vlm.featureRows(of: grid).map { total + $0 }
     }
-    let (levels, each) = (vlm.featureLevels, vlm.patchesPerFeature)
+    let levels = vlm.featureLevels
+    let each = vlm.patchesPerFeature
     return (0..<levels * patches.count).map { index in
       let (feature, level) = (index / each).quotientAndRemainder(dividingBy: levels)
       return Int32(level * total + patches[feature * each + index % each])

@@ -1,5 +1,5 @@
-import Formats
-import Kernels
+import ComdFormats
+import ComdKernels
 
 extension VisionTower {
   /// The backward pass from the features to the patch embedding.
@@ -10,7 +10,8 @@ extension VisionTower {
   func backward(_ dOutput: FloatBuffer, _ state: VisionState, gradient: VisionTensors<FloatBuffer>)
   {
     guard let kept = state.kept else { preconditionFailure("the layers were not kept") }
-    let (layout, rotary) = (AttentionLayout.full(state.tiles.map(rows)), rotary(state.tiles))
+    let layout = AttentionLayout.full(state.tiles.map(rows))
+    let rotary = rotary(state.tiles)
     let levels = dOutput.split(into: outputs.levels)
     var d = levels[0]
     if let outputNorm, let target = gradient.outputNorm {
@@ -78,7 +79,7 @@ extension VisionTower {
       gradient.attentionScale)
     back(
       layer.output, state.attentionValues, dy: dBranch, dx: dAttended, gradient.output, rows: rows)
-    Kernels.attentionBackward(
+    ComdKernels.attentionBackward(
       dq: dQuery, dk: dKey, dv: dValue, dOut: dAttended, out: state.attentionValues,
       logSumExp: state.logSumExp, q: state.query, k: state.key, v: state.value, layout, shape,
       on: compute)
@@ -111,7 +112,8 @@ extension VisionTower {
   ) {
     let patches = unfolded.count / pixelColumns
     let dPatches = arena.floats(patches * columns)
-    var (row, first) = (0, 0)
+    var row = 0
+    var first = 0
     for grid in tiles {
       let image = d[row * columns..<(row + rows(grid)) * columns]
       if let classEmbedding = gradient.classEmbedding {

@@ -1,6 +1,6 @@
-import Formats
-import Kernels
-import ModelTypes
+import ComdFormats
+import ComdKernels
+import ComdModelTypes
 
 /// Which outputs of a vision encoder the rest of a model reads.
 struct TowerOutputs {
@@ -43,17 +43,19 @@ struct VisionTower {
   let compute: Compute
   let arena: Arena
   let cached: CachedTower?
-  /// Not for a classifier: beside an attention sink, the other weights of its early layers would be
-  /// rounded to 0, and its few tokens gain little.
+  /// This is false for a classifier. Beside an attention sink, the other weights of its early
+  /// layers would be rounded to 0, and its few tokens gain little.
   let allowsInt8Attention: Bool
 
-  /// Nil for a text-only model.
+  /// Returns nil for a text-only model.
   /// - Parameter isPacked: as for `Decoder`.
   init?(_ model: Model, isPacked: Bool, compute: Compute, arena: Arena) {
     guard let config = model.config.tower, let outputs = model.config.towerOutputs,
       let tensors = model.visionTensors()
     else { return nil }
-    (self.config, self.outputs, cached) = (config, outputs, model.cachedTower)
+    self.config = config
+    self.outputs = outputs
+    cached = model.cachedTower
     allowsInt8Attention = model.config.classifier == nil
     let compute = compute.with(matmul: model.frozenTower?.matmulFormat ?? compute.matmulFormat)
     let coded = model.frozenTower?.coded ?? model.coded
@@ -100,7 +102,7 @@ struct VisionState {
   /// (levels, T, hiddenSize): the output of the last layer that runs, then those of
   /// `TowerOutputs.intermediate`. Each tile begins with its class token.
   let output: FloatBuffer
-  /// Nil if layers were not kept.
+  /// The activations for the backward pass, or nil if the layers were not kept.
   let kept: Kept?
 
   struct Kept {
@@ -145,7 +147,8 @@ extension VisionTower {
       }
       let end = start + some.count * rows(first.grid) * columns
       arena.scope { _ = forward(some, into: levels.map { $0[start..<end] }, keepsLayers: false) }
-      (tiles, start) = (tiles.dropFirst(some.count), end)
+      tiles = tiles.dropFirst(some.count)
+      start = end
     }
     return VisionState(grids: grids, output: output, kept: nil)
   }
@@ -214,7 +217,7 @@ extension VisionTower {
     guard let rotary else { return }
     let positions = Array(0..<Int32(rotary.positions))
     for x in [query, key] {
-      Kernels.rotate(x, positions: positions, rotary, inverse: inverse, on: compute)
+      ComdKernels.rotate(x, positions: positions, rotary, inverse: inverse, on: compute)
     }
   }
 
@@ -223,7 +226,8 @@ extension VisionTower {
     arena.scope {
       var patch = 0
       for tile in tiles {
-        let (image, frames) = (tile.image, config.traits.frames)
+        let image = tile.image
+        let frames = config.traits.frames
         let plane = image.height * image.width
         let planes = arena.floats(image.channels * frames * plane)
         for (index, target) in planes.split(into: image.channels * frames).enumerated() {
@@ -238,7 +242,8 @@ extension VisionTower {
       }
       let patches = arena.floats(patch * columns)
       weights.patches.apply(unfolded, into: patches, rows: patch, on: compute)
-      var (row, first) = (0, 0)
+      var row = 0
+      var first = 0
       for grid in tiles.map(\.grid) {
         let image = x[row * columns..<(row + rows(grid)) * columns]
         if let classEmbedding = weights.classEmbedding {
@@ -272,10 +277,15 @@ extension VisionTower {
   ) -> VisionLayerState {
     let rows = layout.rows
     func floats(_ width: Int) -> FloatBuffer { arena.floats(rows * width) }
-    let (query, key, value) = (floats(columns), floats(columns), floats(columns))
-    let (attentionValues, logSumExp) = (floats(columns), floats(shape.heads))
-    let (attentionOutput, attentionResidual) = (floats(columns), floats(columns))
-    let (hidden, feedForwardOutput) = (floats(config.intermediateSize), floats(columns))
+    let query = floats(columns)
+    let key = floats(columns)
+    let value = floats(columns)
+    let attentionValues = floats(columns)
+    let logSumExp = floats(shape.heads)
+    let attentionOutput = floats(columns)
+    let attentionResidual = floats(columns)
+    let hidden = floats(config.intermediateSize)
+    let feedForwardOutput = floats(columns)
     arena.scope {
       let normed = floats(columns)
       norm(layer.attentionNorm, x, into: normed)

@@ -10,7 +10,8 @@ public struct Certificate: Codable, Equatable, Sendable {
   public var images: Int
   /// The teacher would give the same answer for at least this fraction of the images.
   public var agreement: Double
-  /// By class: at least this fraction of the images that the teacher would put in it are in it.
+  /// The recall of each class that has a target: of the images that the teacher would put in the
+  /// class, at least this fraction are in it.
   public var recall: [String: Double]
   /// Whether the agreement and the recalls reach their targets.
   public var isMet: Bool
@@ -41,14 +42,19 @@ public struct Certificate: Codable, Equatable, Sendable {
   static func errorsAllowed(_ agreement: Double, of images: Int) -> Int {
     Int((1 - agreement) * Double(images) + 1e-6)
   }
+
+  /// The most images of a class that may be missed at this recall, if this many have been found.
+  static func missesAllowed(_ recall: Double, found: Int) -> Int {
+    Int(Double(found) * (1 - recall) / recall + 1e-6)
+  }
 }
 
 /// What the certificates of a folder have to reach.
 public struct CertificateTargets: Equatable, Sendable {
   /// The fraction of the images on which the teacher has to agree.
   public var agreement: Double
-  /// By class, the fraction of its images that have to be found. The teacher gets every image that
-  /// the student puts in such a class, so this is meant for rare classes.
+  /// For each class, the fraction of its images that have to be found. The teacher gets every image
+  /// that the student puts in such a class, so this is meant for rare classes.
   public var recall: [String: Double]
 
   public init(agreement: Double, recall: [String: Double] = [:]) {

@@ -9,7 +9,7 @@ typealias ImageID = UInt64
 public struct CertificationHistory: Codable, Equatable, Sendable {
   /// The images that one call found new.
   struct Batch: Codable, Equatable, Sendable {
-    /// Those that are still in the folder.
+    /// The images of the batch that are still in the folder.
     var members: PackedIDs
     /// The members that have left the sample's pool. They never return to it.
     var seen: PackedIDs
@@ -21,6 +21,8 @@ public struct CertificationHistory: Codable, Equatable, Sendable {
   var samplesDrawn: UInt32 = 0
   /// How many calls have asked again about images whose replies the user had deleted.
   var repetitions: UInt32 = 0
+  /// What was left of the user's limits; nil if there were none.
+  var allowance: RequestAllowance?
 
   public init() {}
 
@@ -45,7 +47,8 @@ public struct CertificationHistory: Codable, Equatable, Sendable {
 struct Sample: Codable, Equatable, Sendable {
   /// A bound on one kind of error in the pool.
   struct Claim: Codable, Equatable, Sendable {
-    /// Nil if every disagreement is an error; otherwise only a missed image of this class is.
+    /// If this is nil, every disagreement is an error. Otherwise only a missed image of this class
+    /// is one.
     var recallClass: String?
     var count: CountBound
     /// The bet of the next draws.
@@ -57,16 +60,17 @@ struct Sample: Codable, Equatable, Sendable {
   /// Images that the teacher is being asked about.
   struct Round: Codable, Equatable, Sendable {
     var isDrawn: Bool
-    /// In the order in which they were drawn or chosen.
+    /// The images, in the order in which they were drawn or chosen.
     var images: [ImageID]
   }
 
-  /// See `Certificate.risk(after:)`. It is shared equally among the claims.
+  /// The sample's share of the risk, from `Certificate.risk(after:)`. It is divided equally among
+  /// the claims.
   var risk: Double
-  /// The first is about the agreement.
+  /// The first claim is about the agreement, and the others are about the recall of one class each.
   var claims: [Claim]
-  /// It is stored before the teacher is asked. Otherwise a round could be interrupted, and be
-  /// forgotten because of the errors that it had found.
+  /// The round that is not fully answered yet. It is stored before the teacher is asked. Otherwise
+  /// a round could be interrupted, and be forgotten because of the errors that it had found.
   var openRound: Round?
   var chosen: UInt32 = 0
   var drawn: [ImageID] = []
@@ -81,6 +85,9 @@ struct Sample: Codable, Equatable, Sendable {
 
   /// Whether any image has been drawn, even if it is not answered yet.
   var hasDrawn: Bool { !drawn.isEmpty || openRound?.isDrawn == true }
+
+  /// The number of unseen images that the evidence is about, which is the same for every claim.
+  var poolSize: Int { claims[0].count.unseen }
 
   var riskPerClaim: Double { risk / Double(claims.count) }
 

@@ -1,5 +1,5 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
 /// Keeps the evidence about one batch of images, and states the `Certificate` that it supports.
 ///
@@ -13,11 +13,17 @@ import ModelTypes
 ///
 /// If a premise cannot be kept, a new sample begins. `Certifier+Planning.swift` decides which
 /// images are asked about, which affects only the cost.
+///
+/// An image has four numbers. Its `Position` is its place in this batch, and its *folder index* is
+/// its place in the `PredictedFolder`; both are valid only during one call. Its `ImageID` finds it
+/// again in a later call. Its `ContentID` is shared with its copies, and is the key of its answers.
 struct Certifier: Sendable {
+  /// An index into `members`.
+  typealias Position = Int
+
   struct Member: Sendable {
     var id: ImageID
-    /// Its index among the images of the folder.
-    var index: Int
+    var folderIndex: Int
   }
 
   /// What the teacher has said about the seen images, without those that have a human label.
@@ -25,7 +31,7 @@ struct Certifier: Sendable {
     /// The number of images that the certificate is about, in the pool or not.
     var images: Int
     var unanswered = 0
-    /// The images of each class with a recall target.
+    /// The number of images in each class that has a recall target.
     var classCounts: [String: Int] = [:]
   }
 
@@ -35,12 +41,12 @@ struct Certifier: Sendable {
   private let task: ImageTask
   let targets: CertificateTargets
   private let seed: UInt64
-  /// Positions in `members`.
-  private(set) var pool: [Int]
+  /// The unseen images.
+  private(set) var pool: [Position]
   private(set) var isSeen: [Bool]
   var sample: Sample
   /// For each claim, the pool with the most likely errors first; empty until it is needed.
-  var rankings: [[Int]] = []
+  var rankings: [[Position]] = []
 
   /// Continues a batch's sample, or begins a new one if the earlier one cannot support the targets.
   ///
@@ -60,25 +66,31 @@ struct Certifier: Sendable {
     let isSeen = members.map { seen.contains($0.id) }
     self.isSeen = isSeen
     pool = members.indices.filter { !isSeen[$0] }
-    // Its share of the risk is set before its first draw.
+    // `FolderCertification` sets the sample's share of the risk before its first draw.
     sample = Sample(
       images: pool.count, recallClasses: targets.recallClasses, risk: Certificate.risk(after: 0))
     guard var earlier = batch?.sample else { return }
-    if earlier.openRound?.isDrawn == false {
+    if let round = earlier.openRound, !round.isDrawn {
+      // Chosen images are not evidence, so the round can do without those that were deleted.
       earlier.openRound?.images.removeAll { members.position(of: $0) == nil }
     }
     if canContinue(earlier) { sample = earlier }
   }
 
   private func canContinue(_ earlier: Sample) -> Bool {
-    guard earlier.isPlausible, earlier.claims[0].count.unseen >= pool.count else { return false }
+    guard earlier.isPlausible, earlier.poolSize >= pool.count else { return false }
     // A class that is named after the draws may have been named because of them.
     let classes = Set(earlier.claims.compactMap(\.recallClass))
     guard classes.isSuperset(of: targets.recall.keys) else { return false }
     // A drawn image of an interrupted round may have been deleted because of its answer.
-    let open = earlier.openRound?.images ?? []
-    return Set(open).count == open.count
-      && open.allSatisfy { id in members.position(of: id).map { !isSeen[$0] } == true }
+    let awaited = earlier.openRound?.images ?? []
+    let hasDuplicates = Set(awaited).count < awaited.count
+    return !hasDuplicates && awaited.allSatisfy(isInPool)
+  }
+
+  private func isInPool(_ id: ImageID) -> Bool {
+    guard let position = members.position(of: id) else { return false }
+    return !isSeen[position]
   }
 
   /// What has to be stored for the next call.
@@ -89,9 +101,27 @@ struct Certifier: Sendable {
 
   var seenMembers: [Member] { members.indices.filter { isSeen[$0] }.map { members[$0] } }
 
-  func content(at position: Int) -> ContentID { folder.contents[members[position].index] }
+  func content(at position: Position) -> ContentID {
+    folder.contents[members[position].folderIndex]
+  }
 
-  // MARK: Drawing
+  /// Nil if the student's reply is invalid.
+  func studentAnswer(at position: Position) -> String? {
+    folder.answer(about: members[position].folderIndex)
+  }
+
+  // MARK: Beginning a round
+
+  /// Sets the plan's bets, and only then draws its images: a bet must not depend on its draw.
+  mutating func beginRound(_ plan: RoundPlan) {
+    for (index, bet) in plan.bets { sample.claims[index].bet = bet }
+    switch plan.images {
+    case .chosen(let positions):
+      sample.openRound = Sample.Round(isDrawn: false, images: positions.map { members[$0].id })
+    case .drawn(let count):
+      sample.openRound = Sample.Round(isDrawn: true, images: draw(count).map { members[$0].id })
+    }
+  }
 
   /// Draws images from the pool, uniformly and without replacement.
   ///
@@ -99,7 +129,7 @@ struct Certifier: Sendable {
   /// same images, while any other pool gets an unrelated order. With a fixed order, a user who had
   /// deleted the errors that one run found would find the remaining, correct images at the head of
   /// the next run's sample.
-  func draw(_ count: Int) -> [Int] {
+  private func draw(_ count: Int) -> [Position] {
     let poolHash = pool.reduce(seed) { hash, position in
       var random = SeededRandom(seed: hash ^ members[position].id)
       return random.next()
@@ -113,7 +143,7 @@ struct Certifier: Sendable {
     return Array(candidates[..<count])
   }
 
-  // MARK: Taking in answers
+  // MARK: Applying answers
 
   /// The images of the open round, in its order; empty if there is none.
   var openImages: [Member] {
@@ -121,42 +151,53 @@ struct Certifier: Sendable {
   }
 
   /// Adds the known answers to the evidence.
-  ///
-  /// An open round is taken in up to its first image without a reply, because a sample is random
-  /// only without gaps. Once no round is open, all other images with an answer leave the pool, and
-  /// so do those that were deleted.
-  mutating func takeIn(_ answers: KnownAnswers) {
-    defer { pool.removeAll { [isSeen] in isSeen[$0] } }
-    if let round = sample.openRound {
-      let answered = round.images.compactMap(members.position(of:)).prefix { position in
-        answers.teacher[content(at: position)] != nil
-      }
-      for position in answered {
-        markSeen(position, answers, isDrawn: round.isDrawn)
-      }
-      sample.chosen += round.isDrawn ? 0 : UInt32(answered.count)
-      sample.openRound?.images.removeFirst(answered.count)
-      if answered.count < round.images.count { return }
-      sample.openRound = nil
-    }
-    for position in pool where !isSeen[position] && answers.covers(content(at: position)) {
-      markSeen(position, answers, isDrawn: false)
-    }
-    let deleted = sample.claims[0].count.unseen - pool.count { !isSeen[$0] }
+  mutating func applyAnswers(_ answers: KnownAnswers) {
+    applyOpenRound(answers)
+    // A round was drawn from the pool as it was then, so nothing else may leave until it is closed.
+    guard sample.openRound == nil else { return }
+    markSeen(pool.filter { answers.covers(content(at: $0)) }, answers, isDrawn: false)
+    removeDeletedImagesFromClaims()
+  }
+
+  /// Applies the round up to its first image without a reply, because a sample is random only
+  /// without gaps. The round is closed if no image is left.
+  private mutating func applyOpenRound(_ answers: KnownAnswers) {
+    guard var round = sample.openRound else { return }
+    let positions = round.images.compactMap(members.position(of:))
+    let answered = positions.prefix { answers.teacher[content(at: $0)] != nil }
+    markSeen(Array(answered), answers, isDrawn: round.isDrawn)
+    if !round.isDrawn { sample.chosen += UInt32(answered.count) }
+    round.images.removeFirst(answered.count)
+    sample.openRound = round.images.isEmpty ? nil : round
+  }
+
+  private mutating func removeDeletedImagesFromClaims() {
+    let deleted = sample.poolSize - pool.count
     for index in sample.claims.indices {
       sample.claims[index].count.remove(images: deleted, knownHits: 0)
     }
   }
 
-  private mutating func markSeen(_ position: Int, _ answers: KnownAnswers, isDrawn: Bool) {
+  /// Takes images out of the pool, and adds them to the evidence in this order.
+  private mutating func markSeen(_ positions: [Position], _ answers: KnownAnswers, isDrawn: Bool) {
+    if positions.isEmpty { return }
+    for position in positions {
+      isSeen[position] = true
+      addEvidence(about: position, answers, isDrawn: isDrawn)
+    }
+    pool.removeAll { [isSeen] in isSeen[$0] }
+  }
+
+  private mutating func addEvidence(
+    about position: Position, _ answers: KnownAnswers, isDrawn: Bool
+  ) {
     let member = members[position]
     let reply = answers.teacher[content(at: position)]
-    let answer = folder.answer(about: member.index)
-    isSeen[position] = true
+    let answer = studentAnswer(at: position)
     for (index, claim) in sample.claims.enumerated() {
       let outcome = outcome(of: answer, expected: reply?.text, recallClass: claim.recallClass)
       if isDrawn {
-        let score = folder.errorScore(of: member.index, recallClass: claim.recallClass)
+        let score = folder.errorScore(of: member.folderIndex, recallClass: claim.recallClass)
         sample.claims[index].count.addDraw(outcome, bet: claim.bet)
         sample.claims[index].drawnScores.append(score)
       } else {
@@ -209,20 +250,45 @@ struct Certifier: Sendable {
     return tally
   }
 
-  /// The most errors that the pool has.
+  /// The upper confidence bound on the number of a claim's errors in the pool.
   func bound(of claim: Sample.Claim) -> Int {
     min(pool.count, claim.count.bound(risk: sample.riskPerClaim))
   }
 
-  /// The errors that the pool may have at a claim's target; negative if the target is out of reach,
-  /// and nil if the claim has no target in this call.
-  func errorsAllowed(by claim: Sample.Claim, _ tally: Tally) -> Int? {
-    guard let name = claim.recallClass else {
-      return Certificate.errorsAllowed(targets.agreement, of: tally.images) - tally.unanswered
+  /// How a claim stands with respect to its target.
+  enum ClaimStatus {
+    /// The claim is about a class that had a recall target only in an earlier call.
+    case noTarget
+    case met
+    /// The claim is decided once its bound falls to this number of errors in the pool.
+    case unmet(allowedErrors: Int)
+    /// The images without an answer already count as more errors than the target can allow.
+    case outOfReach
+  }
+
+  func status(of claim: Sample.Claim, _ tally: Tally) -> ClaimStatus {
+    let poolErrors = bound(of: claim)
+    let allowed: Int
+    if let name = claim.recallClass {
+      guard let recall = targets.recall[name] else { return .noTarget }
+      let found = tally.classCounts[name, default: 0]
+      allowed = Certificate.missesAllowed(recall, found: found)
+      if tally.unanswered > allowed {
+        // Each further image of the class allows more misses, but the pool has only so many.
+        let predicted = pool.count { studentAnswer(at: $0) == name }
+        let allowedAtBest = Certificate.missesAllowed(recall, found: found + predicted + poolErrors)
+        if tally.unanswered > allowedAtBest { return .outOfReach }
+        // The target needs images that the student has overlooked. The sample either finds them, or
+        // shows that there are too few, which takes far fewer requests than ruling out every miss.
+        let imagesNeeded = Int(Double(tally.unanswered) * recall / (1 - recall))
+        return .unmet(allowedErrors: max(0, imagesNeeded - found - predicted - 1))
+      }
+    } else {
+      allowed = Certificate.errorsAllowed(targets.agreement, of: tally.images)
+      if tally.unanswered > allowed { return .outOfReach }
     }
-    guard let target = targets.recall[name] else { return nil }
-    let found = Double(tally.classCounts[name, default: 0])
-    return Int(found * (1 - target) / target + 1e-6) - tally.unanswered
+    if poolErrors + tally.unanswered <= allowed { return .met }
+    return .unmet(allowedErrors: max(0, allowed - tally.unanswered))
   }
 
   /// The draws without an answer, less those that the target allows for.
@@ -230,7 +296,7 @@ struct Certifier: Sendable {
     Double(sample.unansweredDraws.count) - (1 - targets.agreement) * Double(sample.drawn.count)
   }
 
-  /// The size from which a sample can tell that the teacher refuses too many images.
+  /// A sample with this many draws can tell that the teacher refuses too many images.
   static let drawsToJudgeRefusals = 200
 
   /// Whether too many images get no answer: already, or by two standard deviations in the sample.
@@ -248,10 +314,15 @@ struct Certifier: Sendable {
       images: tally.images, agreement: 0, recall: [:], isMet: true, chosen: Int(sample.chosen),
       drawn: sample.drawn.count, unanswered: tally.unanswered, isHopeless: false)
     for claim in sample.claims {
-      guard let allowed = errorsAllowed(by: claim, tally) else { continue }
-      let poolErrors = bound(of: claim)
-      let errors = Double(poolErrors + tally.unanswered)
-      if poolErrors > allowed { certificate.isMet = false }
+      switch status(of: claim, tally) {
+      case .noTarget: continue
+      case .met: break
+      case .unmet: certificate.isMet = false
+      case .outOfReach:
+        certificate.isMet = false
+        certificate.isHopeless = true
+      }
+      let errors = Double(bound(of: claim) + tally.unanswered)
       if let name = claim.recallClass {
         let found = Double(tally.classCounts[name, default: 0])
         certificate.recall[name] = errors == 0 ? 1 : found / (found + errors)
@@ -259,7 +330,7 @@ struct Certifier: Sendable {
         certificate.agreement = max(0, 1 - errors / Double(max(1, tally.images)))
       }
     }
-    certificate.isHopeless = !certificate.isMet && isHopeless(tally)
+    if !certificate.isMet, isHopeless(tally) { certificate.isHopeless = true }
     return certificate
   }
 }

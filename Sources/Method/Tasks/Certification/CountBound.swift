@@ -22,7 +22,7 @@ struct CountBound: Codable, Equatable, Sendable {
   }
 
   struct Draw: Codable, Equatable, Sendable {
-    /// `CountBound.unseen` and `CountBound.found` before the draw.
+    /// The values of `CountBound.unseen` and `CountBound.found` before the draw.
     var unseen: Int
     var found: Int
     /// The fraction of the wealth that a hit costs.

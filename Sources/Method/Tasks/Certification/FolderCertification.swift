@@ -1,5 +1,3 @@
-import ModelTypes
-
 /// One call's work on a folder that a frozen student has predicted: it asks the teacher until a
 /// `Certificate` holds, and says who has the last word about each image.
 ///
@@ -12,8 +10,8 @@ public struct FolderCertification: Sendable {
   public struct Questions: Sendable {
     /// Indices of the folder's images, whose contents all differ.
     public var images: [Int]
-    /// Zero, unless the user has deleted the earlier replies about these images. An invalid reply
-    /// that is stored under another number must then not be reused.
+    /// Zero, unless the user has deleted the replies about these images to have them sent again.
+    /// Each such call has a new number, so that it does not get the old refusal from the ledger.
     public var repetition: Int
     /// The requests that are still expected for the current batch, including these.
     public var forecast: Int
@@ -41,65 +39,42 @@ public struct FolderCertification: Sendable {
 
   public let folder: PredictedFolder
   public private(set) var answers: KnownAnswers
-  /// One for each batch, the oldest first.
+  /// There is one certifier for each batch, and the oldest comes first.
   private(set) var certifiers: [Certifier] = []
   private var samplesDrawn: UInt32
   private var repetitions: UInt32
-  private var requestsLeft: Int?
+  private var allowance: RequestAllowance?
+  /// Whether the ledger has refused a request of this call, which it may do before the allowance
+  /// is used up.
+  private var isRefusedByBudget = false
 
   /// - Parameters:
   ///   - folder: every image that is in the folder now.
   ///   - history: as the previous call has saved it.
-  ///   - requestLimit: how many more images the teacher may be asked about; nil for any number.
+  ///   - requestsLeft: an estimate of how many more images the `limits` allow the teacher to be
+  ///     asked about; nil for any number. An earlier call's estimate for the same limits takes
+  ///     precedence, so that an interruption changes nothing.
   public init(
     _ folder: PredictedFolder, task: ImageTask, answers: KnownAnswers,
-    history: CertificationHistory, targets: CertificateTargets, requestLimit: Int?, seed: UInt64
+    history: CertificationHistory, targets: CertificateTargets, limits: SpendingLimits,
+    requestsLeft: Int?, seed: UInt64
   ) {
     self.folder = folder
     self.answers = answers
+    // The history is read from a file, and incrementing its counters must not overflow.
     samplesDrawn = min(history.samplesDrawn, .max / 2)
     repetitions = min(history.repetitions, .max / 2)
-    requestsLeft = requestLimit.map { max(0, $0) }
+    if var stored = history.allowance, stored.limits == limits {
+      stored.subtractNewReplies(answers)
+      allowance = stored
+    } else {
+      allowance = requestsLeft.map { RequestAllowance($0, for: limits, answers) }
+    }
 
-    let members = Self.members(of: folder)
-    var isNew = members.map { _ in true }
-    func add(_ batch: CertificationHistory.Batch?, _ positions: [Int]) {
-      if positions.isEmpty { return }
-      let own = positions.count == members.count ? members : positions.map { members[$0] }
-      certifiers.append(
-        Certifier(batch, members: own, of: folder, task: task, targets: targets, seed: seed))
+    certifiers = FolderBatch.divide(folder, continuing: history).map { batch in
+      Certifier(
+        batch.stored, members: batch.members, of: folder, task: task, targets: targets, seed: seed)
     }
-    for batch in history.batches {
-      var positions: [Int] = []
-      for id in batch.members.ids {
-        guard let position = members.position(of: id), isNew[position] else { continue }
-        isNew[position] = false
-        positions.append(position)
-      }
-      add(batch, positions.sorted())
-    }
-    add(nil, members.indices.filter { isNew[$0] })
-  }
-
-  /// The images with their IDs, in the order of those.
-  private static func members(of folder: PredictedFolder) -> [Certifier.Member] {
-    // A sample is about the student's answers, so an image with another answer is a new one.
-    var members = (0..<folder.count).map { index in
-      let answer = folder.answer(about: index) ?? ""
-      return Certifier.Member(id: fnv1a(answer.utf8, after: folder.contents[index]), index: index)
-    }
-    members.sort { $0.id < $1.id }
-    var previous: ImageID?
-    var copy: UInt64 = 0
-    for position in members.indices {
-      let original = members[position].id
-      copy = original == previous ? copy + 1 : 0
-      previous = original
-      var random = SeededRandom(seed: original, "copy", copy)
-      members[position].id = random.next()
-    }
-    members.sort { $0.id < $1.id }
-    return members
   }
 
   // MARK: Asking the teacher
@@ -113,67 +88,102 @@ public struct FolderCertification: Sendable {
   public mutating func certify(ask: Ask, save: (CertificationHistory) throws -> Void) async throws {
     try await askAgainWhereRepliesAreDeleted(ask: ask, save: save)
     for index in certifiers.indices {
-      certifiers[index].takeIn(answers)
-      certifiers[index].forgetOutdatedRefusals(answers)
-      while true {
-        let forecast = openRound(ofBatch: index)
-        let round = certifiers[index].openImages
-        if round.isEmpty { break }
-        try save(history)
-        try await request(round, forecast: forecast, ask: ask)
-        certifiers[index].takeIn(answers)
-        // The round stays open if a limit has left a gap in it.
-        if certifiers[index].sample.openRound != nil { break }
-      }
+      try await certifyBatch(index, ask: ask, save: save)
     }
     // An answer about a later batch may also be about a copy in an earlier one.
-    for index in certifiers.indices { certifiers[index].takeIn(answers) }
+    for index in certifiers.indices { certifiers[index].applyAnswers(answers) }
     try save(history)
   }
 
-  /// Plans a round, unless an earlier call has left one open.
+  /// Does what `certify` does before its first request, so that the caller need not connect to the
+  /// teacher unless there is one.
   ///
-  /// - Returns: the requests that the batch is still expected to take.
-  private mutating func openRound(ofBatch index: Int) -> Int {
-    guard certifiers[index].sample.openRound == nil else { return 0 }
-    let isFirstDraw = !certifiers[index].sample.hasDrawn
-    if isFirstDraw { certifiers[index].sample.risk = Certificate.risk(after: Int(samplesDrawn)) }
-    let forecast = certifiers[index].planRound(answers, requestsLeft: requestsLeft)
-    if isFirstDraw, certifiers[index].sample.hasDrawn { samplesDrawn += 1 }
-    return forecast
+  /// - Returns: whether the work is done. If it is not, `certify` resumes it.
+  /// - Throws: the errors of `save`.
+  public mutating func certifyWithoutRequests(save: (CertificationHistory) throws -> Void)
+    async throws -> Bool
+  {
+    struct TeacherNeeded: Error {}
+    do {
+      try await certify(ask: { _ in throw TeacherNeeded() }, save: save)
+      return true
+    } catch is TeacherNeeded {
+      return false
+    }
+  }
+
+  private var requestsLeft: Int? { isRefusedByBudget ? 0 : allowance?.requestsLeft }
+
+  private mutating func certifyBatch(
+    _ index: Int, ask: Ask, save: (CertificationHistory) throws -> Void
+  ) async throws {
+    certifiers[index].applyAnswers(answers)
+    certifiers[index].forgetOutdatedRefusals(answers)
+    while let round = nextRound(ofBatch: index), !round.images.isEmpty {
+      try save(history)
+      try await request(round, ask: ask)
+      certifiers[index].applyAnswers(answers)
+      // The round stays open if a limit has left a gap in it.
+      if certifiers[index].sample.openRound != nil { return }
+    }
+  }
+
+  /// Images that the teacher is asked about together.
+  private struct Round {
+    var images: [Certifier.Member]
+    /// The requests that the batch is expected to take from here on; nil if there is no estimate.
+    var forecast: Int?
+  }
+
+  /// Returns the round that an earlier call has left open, or else begins one.
+  ///
+  /// - Returns: nil if the work on the batch has ended.
+  private mutating func nextRound(ofBatch index: Int) -> Round? {
+    if certifiers[index].sample.openRound != nil {
+      return Round(images: certifiers[index].openImages)
+    }
+    // A sample takes its share of the risk only when it draws its first image.
+    let hadDrawn = certifiers[index].sample.hasDrawn
+    if !hadDrawn { certifiers[index].sample.risk = Certificate.risk(after: Int(samplesDrawn)) }
+    guard let plan = certifiers[index].planRound(answers, requestsLeft: requestsLeft) else {
+      return nil
+    }
+    certifiers[index].beginRound(plan)
+    if !hadDrawn, certifiers[index].sample.hasDrawn { samplesDrawn += 1 }
+    return Round(images: certifiers[index].openImages, forecast: plan.forecast)
   }
 
   private mutating func askAgainWhereRepliesAreDeleted(
     ask: Ask, save: (CertificationHistory) throws -> Void
   ) async throws {
     let forgotten = certifiers.flatMap(\.seenMembers).filter { member in
-      !answers.covers(folder.contents[member.index])
+      !answers.covers(folder.contents[member.folderIndex])
     }
     if forgotten.isEmpty { return }
     repetitions += 1
     try save(history)
-    try await request(forgotten, repetition: Int(repetitions), forecast: 0, ask: ask)
+    try await request(Round(images: forgotten), repetition: Int(repetitions), ask: ask)
   }
 
   /// Gets the replies that are not known yet, from the first image on and as far as the limit goes.
-  private mutating func request(
-    _ members: [Certifier.Member], repetition: Int = 0, forecast: Int, ask: Ask
-  ) async throws {
+  private mutating func request(_ round: Round, repetition: Int = 0, ask: Ask) async throws {
     var contents = Set<ContentID>()
-    let unknown = members.filter { member in
-      let content = folder.contents[member.index]
+    let unknown = round.images.filter { member in
+      let content = folder.contents[member.folderIndex]
       return answers.teacher[content] == nil && contents.insert(content).inserted
     }
-    let asked = unknown.prefix(requestsLeft ?? .max).map(\.index)
+    let asked = unknown.prefix(requestsLeft ?? unknown.count).map(\.folderIndex)
     if asked.isEmpty { return }
-    let forecast = max(asked.count, min(forecast, requestsLeft ?? .max))
+    let forecast = round.forecast ?? asked.count
+    let forecastWithinLimit = min(forecast, requestsLeft ?? forecast)
+    let expected = max(asked.count, forecastWithinLimit)
     let replies = try await ask(
-      Questions(images: asked, repetition: repetition, forecast: forecast))
+      Questions(images: asked, repetition: repetition, forecast: expected))
     for (index, reply) in zip(asked, replies) {
       answers.teacher[folder.contents[index]] = reply
     }
-    let isBudgetSpent = replies.contains(nil)
-    requestsLeft = isBudgetSpent ? 0 : requestsLeft.map { $0 - asked.count }
+    allowance?.subtractNewReplies(answers)
+    isRefusedByBudget = isRefusedByBudget || replies.contains(nil)
   }
 
   private var history: CertificationHistory {
@@ -181,6 +191,7 @@ public struct FolderCertification: Sendable {
     history.batches = certifiers.map(\.batch)
     history.samplesDrawn = samplesDrawn
     history.repetitions = repetitions
+    history.allowance = allowance
     return history
   }
 
@@ -196,7 +207,7 @@ public struct FolderCertification: Sendable {
     Set(
       certifiers.flatMap { certifier in
         certifier.sample.drawn.compactMap(certifier.members.position(of:)).map {
-          certifier.members[$0].index
+          certifier.members[$0].folderIndex
         }
       })
   }

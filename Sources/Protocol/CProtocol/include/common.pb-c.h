@@ -300,10 +300,6 @@ struct  Comd__TrainingRecipe
    */
   Comd__Precision gradient_format;
   /*
-   * a model, for encoder distillation; empty: next-token prediction
-   */
-  ProtobufCBinaryData encoder_teacher;
-  /*
    * The augmentation of a classifier's images.
    */
   double crop_scale;
@@ -325,7 +321,7 @@ struct  Comd__TrainingRecipe
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL}, 0, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, 0, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
 
 
 struct  Comd__TrainingPlan

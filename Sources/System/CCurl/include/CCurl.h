@@ -17,9 +17,10 @@ typedef enum {
   COMD_HTTP_LATE,
   // The reply has an unknown content encoding, or is corrupt.
   COMD_HTTP_UNREADABLE,
-  // A permanent failure that retrying cannot fix, such as an unknown host or an untrusted
-  // certificate.
+  // A permanent failure that retrying cannot fix, such as an unknown host.
   COMD_HTTP_WRONG,
+  // The server's TLS certificate could not be verified.
+  COMD_HTTP_UNTRUSTED,
 } comd_http_end;
 
 // Receives a chunk of a reply with this status; returning false aborts the request.

@@ -1,7 +1,7 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
-@testable import Kernels
+@testable import ComdKernels
 
 /// The reference implementation of `activate`, in f64.
 func activateReference(into y: FloatBuffer, _ x: FloatBuffer, _ activation: Activation) {

@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// The reference implementation of `argmaxRows`, for one row.
 func argmaxReference(_ x: FloatBuffer) -> Int32 {

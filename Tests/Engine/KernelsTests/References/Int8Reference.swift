@@ -1,7 +1,7 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
-@testable import Kernels
+@testable import ComdKernels
 
 /// The reference for the matmul with 8-bit activations: `C = A · Wᵀ`, or `C += …`.
 ///

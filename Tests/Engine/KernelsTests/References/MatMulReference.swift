@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// The reference: each element is one chain of fused multiply-adds over k in order, which begins
 /// at the old value (`accumulate`) or 0. `NativeMatMul` gives exactly these bits.

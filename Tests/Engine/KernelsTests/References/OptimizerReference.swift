@@ -1,7 +1,7 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 
-@testable import Kernels
+@testable import ComdKernels
 
 /// The reference implementation of `Optimizer.apply`; bit-identical.
 func adamWReference(

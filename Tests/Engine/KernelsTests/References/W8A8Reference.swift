@@ -1,4 +1,4 @@
-import Kernels
+import ComdKernels
 
 /// The reference for the W8A8 matmul: `C = start + A · Wᵀ`.
 ///

@@ -1,8 +1,8 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 /// A kind of folder, and what its user does from call to call.
 struct LabelingScenario: Sendable, CustomTestStringConvertible {
@@ -256,6 +256,7 @@ struct CertificateHistorySimulationTests {
   @Test("are the same after a kill at any request", arguments: [nil, 250])
   func resumes(limit: Int?) async throws {
     var whole = try SimulatedLabeling(seed: 1)
+    whole.hasEndpoint = true
     whole.addCalibrated(800, shape: 6)
     whole.files += whole.files.prefix(100)
     let start = whole
@@ -266,6 +267,65 @@ struct CertificateHistorySimulationTests {
       #expect(run.calls[0].certificates == expected.certificates)
       #expect(run.calls[0].output == expected.output)
     }
+  }
+
+  @Test(
+    "are the same after a kill at any save, in any order of the replies, and repeat no request",
+    arguments: [nil, 260])
+  func resumesAtEverySave(limit: Int?) async throws {
+    var start = try SimulatedLabeling(seed: 5)
+    start.hasEndpoint = true
+    start.addCalibrated(250, shape: 10)
+    // A call without requests makes these images a batch, so that there are two.
+    try await start.label(limit: 0)
+    start.addCalibrated(250, shape: 6)
+    start.add(3) { image, _, _ in image.teacher = nil }
+    start.add(3) { image, _, _ in image.student = nil }
+    start.files += start.files.suffix(20)
+    var whole = start
+    let expected = try #require(try await whole.label(limit: limit))
+    #expect(expected.certificates.map { $0.chosen > 0 && $0.drawn > 0 }.contains(true))
+
+    for isWritten in [false, true] {
+      for saves in 0... {
+        var run = start
+        run.random = SeededRandom(seed: UInt64(saves), "order of replies")
+        let stop = SimulatedLabeling.Stop.killWhileSaving(afterSaves: saves, isWritten: isWritten)
+        guard try await run.label(limit: limit, stop: stop) == nil else {
+          #expect(saves > 10)
+          break
+        }
+        #expect(try await run.label(limit: limit)?.output == expected.output)
+        #expect(run.history == whole.history)
+        #expect(run.requests == whole.requests)
+      }
+    }
+  }
+
+  @Test("take no more requests at a limit that they have reached, until it is raised")
+  func limitReached() async throws {
+    var run = try SimulatedLabeling(seed: 1)
+    run.hasEndpoint = true
+    run.addCalibrated(1_000, shape: 3)
+    let first = try await run.label(limit: 300)
+    #expect(run.requests == 287)
+    #expect(try await run.label(limit: 300)?.output == first?.output)
+    #expect(run.requests == 287)
+    #expect(try await run.label(limit: 2_000)?.certificates.map(\.isMet) == [true])
+  }
+
+  @Test("count a review's replies toward their limit, and get no request back for a deleted one")
+  func sharedLimit() async throws {
+    var run = try SimulatedLabeling(seed: 1)
+    run.addCalibrated(1_000, shape: 3)
+    try await run.label(limit: 300, stop: .kill(afterRequests: 50))
+    let reviewed = (0..<40).map { _ in run.random.next() }
+    for content in reviewed { run.answers.teacher[content] = .answer("common") }
+    try await run.label(limit: 300)
+    #expect(run.requests == 260)
+    run.answers.teacher[reviewed[0]] = nil
+    try await run.label(limit: 300)
+    #expect(run.requests == 260)
   }
 
   @Test("cost nothing more after a rerun, a move or a lower target")

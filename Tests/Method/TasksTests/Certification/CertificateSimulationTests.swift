@@ -1,9 +1,9 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import TestSupport
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 extension SimulatedLabeling {
   /// Adds a real student's scores, from lines of class, confidence and whether it is right.
@@ -155,5 +155,20 @@ struct CertificateSimulationTests {
     #expect(refusedInTraining.allSatisfy { run.answers.teacher[$0] == .unanswered })
     #expect(!certificate.isMet && certificate.isHopeless)
     #expect(certificate.agreement < 0.8 && run.requests < 600)
+  }
+
+  @Test("does not send the whole folder for a recall that a few refusals have put out of reach")
+  func recallOutOfReach() async throws {
+    var run = try SimulatedLabeling(seed: 1)
+    run.addCalibrated(5_000, shape: 200)
+    // With 40 images found, a recall of 95 % allows two misses, and each refusal counts as one.
+    run.add(45) { image, number, _ in
+      image.student = "rare"
+      image.teacher = number < 40 ? "rare" : nil
+    }
+    let certificate = try #require(try await run.label(recall: ["rare": 0.95])).certificates[0]
+    #expect(!certificate.isMet && certificate.isHopeless)
+    #expect(certificate.agreement >= 0.95)
+    #expect(run.requests < 1_500)
   }
 }

@@ -1,8 +1,8 @@
 import Foundation
-import ModelTypes
+import ComdModelTypes
 import Testing
 
-@testable import Tasks
+@testable import ComdTasks
 
 /// An image of which both models' answers are known.
 struct SimulatedImage {
@@ -35,6 +35,8 @@ struct SimulatedLabeling {
     case never
     /// The process is killed once the teacher has answered this many more requests.
     case kill(afterRequests: Int)
+    /// The process is killed while it saves the history, after this many earlier saves.
+    case killWhileSaving(afterSaves: Int, isWritten: Bool)
     /// An endpoint's budget ends in the middle of a round, whose requests arrive in any order.
     case budget(requests: Int)
   }
@@ -46,6 +48,8 @@ struct SimulatedLabeling {
   /// What the run's folder holds.
   var answers = KnownAnswers()
   var history = CertificationHistory()
+  /// Whether a call knows only an estimate of what the limit leaves, like `Budget.outlook`.
+  var hasEndpoint = false
   private(set) var calls: [Call] = []
   private(set) var requests = 0
   /// Encoding is slow, so only some seeds pass the history through its file format.
@@ -113,13 +117,24 @@ struct SimulatedLabeling {
     let targets = CertificateTargets(agreement: agreement, recall: recall)
     var certification = FolderCertification(
       predictions(for: targets), task: task, answers: answers, history: history, targets: targets,
-      requestLimit: limit.map { $0 - answers.teacher.count }, seed: 0)
+      limits: SpendingLimits(maxRequests: limit), requestsLeft: limit.map(requestsLeft), seed: 0)
     let requestsBefore = requests
     var saved = history
+    var saves = 0
+    func save(_ history: CertificationHistory) throws {
+      if case .killWhileSaving(saves, let isWritten) = stop {
+        if isWritten { saved = history }
+        throw Killed()
+      }
+      saved = history
+      saves += 1
+    }
     var isKilled = false
     do {
-      try await certification.certify(
-        ask: { try replies(to: $0, stop: stop, since: requestsBefore) }, save: { saved = $0 })
+      if try await !certification.certifyWithoutRequests(save: save) {
+        try await certification.certify(
+          ask: { try replies(to: $0, stop: stop, since: requestsBefore) }, save: save)
+      }
     } catch is Killed {
       isKilled = true
     }
@@ -129,6 +144,11 @@ struct SimulatedLabeling {
     let call = check(certification)
     calls.append(call)
     return call
+  }
+
+  private func requestsLeft(of limit: Int) -> Int {
+    let left = limit - answers.teacher.count
+    return hasEndpoint ? Int(0.97 * Double(left)) - 4 : left
   }
 
   private func predictions(for targets: CertificateTargets) -> PredictedFolder {
@@ -166,7 +186,7 @@ struct SimulatedLabeling {
     let output = files.indices.map(certification.finalAnswer(about:))
     let isCounted = files.map { answers.labels[$0.content] == nil }
     let batches = certification.certifiers
-      .map { certifier in certifier.members.map { $0.index }.filter { isCounted[$0] } }
+      .map { certifier in certifier.members.map { $0.folderIndex }.filter { isCounted[$0] } }
       .filter { !$0.isEmpty }
     let certificates = certification.certificates
     #expect(certificates.map(\.images) == batches.map(\.count))

@@ -1,0 +1,105 @@
+import ComdDomain
+import ComdFormats
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
+import Foundation
+
+// A run that is started with options saves them as a config file, so that a cluster can resume it.
+
+extension RunOptions {
+  /// The fact with the text that comd wrote, which shows whether the user has edited the file.
+  private static let configTextFact = "options_config"
+  private static let listedChangesMax = 3
+
+  /// Turns the options into settings, and writes them to the config file at `path`.
+  ///
+  /// - Throws: `invalidInput` if the file has other settings that must not be replaced.
+  func save(as path: String, in folder: String, after earlier: String?, _ reporter: Reporter) throws
+    -> RunSettings
+  {
+    let fileExists = FileManager.default.fileExists(atPath: path)
+    let saved = fileExists ? try RunSettings.load(file: path) : nil
+    let requested = try settings(in: folder, saved: saved, after: earlier, reporter)
+    let configText = "# Written by comd from the options of this run.\n" + requested.redacted
+    // Parsing validates the options like any config file: numbers must be in range, and input files
+    // must exist. The result also lacks secrets, as `saved` does, so the two can be compared.
+    let replacement = try RunSettings.parse(configText, file: path, inputs: .mustExist)
+    if replacement == saved { return requested }
+    if let saved, try !Self.canReplace(saved, with: replacement, at: path, in: folder) {
+      let message = try Self.conflictMessage(saved, requested, at: path, in: folder)
+      throw ComdError.invalidInput(message)
+    }
+    try requested.requireEnoughImages()
+    // Reading the configs keeps a misspelled or unsupported model name from being saved.
+    for model in [teacher.model, requested.models.student.path] where hubName(model) != nil {
+      _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
+    }
+
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    try store.setFact(Self.configTextFact, configText)
+    try write(Data(configText.utf8), toFile: path)
+    reporter.info("saved these options as \(path)")
+    return requested
+  }
+
+  private static func canReplace(
+    _ saved: RunSettings, with replacement: RunSettings, at path: String, in folder: String
+  ) throws -> Bool {
+    let store = try? RunStore(reading: folder)
+    // Replacing an edited file would lose the user's changes.
+    let isUnedited = try store?.fact(configTextFact) == Run.ConfigFile(reading: path).text
+    guard isUnedited else { return false }
+    // A task may change freely until its run starts, so that the user can act on a preview.
+    if replacement.task != nil, try store?.hasStarted() == false { return true }
+    return saved.withAdjustableValues(of: replacement) == replacement
+  }
+
+  /// Names the first differences by their keys in the config file, and says how to go on.
+  private static func conflictMessage(
+    _ saved: RunSettings, _ requested: RunSettings, at path: String, in folder: String
+  ) throws -> String {
+    let old = try settingsByKey(saved.redacted)
+    let new = try settingsByKey(requested.redacted)
+    let changedKeys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
+    let changes = changedKeys.sorted().prefix(listedChangesMax).map { key in
+      "\(key) was \(old[key] ?? "not set"), and is now \(new[key] ?? "not set")"
+    }
+
+    var message = "\(path) has other settings than these options"
+    if !changes.isEmpty { message += " (\(changes.joined(separator: "; ")))" }
+    if requested.isLabeling {
+      message += ". To resume it, pass its options"
+    } else {
+      message += ". To resume the run, pass `--config \(path)`"
+    }
+    if requested.task != nil {
+      message += ". To train the next student with its answers and its validation set, add "
+      message += "`--results-from \(folder)` and another --dir"
+    }
+    return message
+  }
+}
+
+extension RunSettings {
+  /// A copy that takes from `other` the values that may change after a run has started, because
+  /// they invalidate none of its results.
+  fileprivate func withAdjustableValues(of other: RunSettings) -> RunSettings {
+    var adjusted = self
+    adjusted.budget = other.budget
+    for (role, endpoint) in other.endpoints {
+      adjusted.endpoints[role]?.price = endpoint.price
+    }
+    guard let otherTask = other.task else { return adjusted }
+    adjusted.task?.target = otherTask.target
+    adjusted.task?.imageOptions.allowsBlankImages = otherTask.imageOptions.allowsBlankImages
+    if isLabeling, other.isLabeling {
+      // Both goals are labeling, so this changes only the required agreement.
+      adjusted.task?.goal = otherTask.goal
+      adjusted.task?.maxTeacherRequests = otherTask.maxTeacherRequests
+    }
+    return adjusted
+  }
+}

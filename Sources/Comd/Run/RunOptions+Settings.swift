@@ -1,0 +1,322 @@
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import ComdFormats
+import ComdLocations
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
+
+// Turns options into settings. A value comes from the first of these sources that has it:
+//
+// 1. An option that is set.
+// 2. The settings of an earlier run, if the options lack the teacher or the images.
+// 3. The settings saved in the run's folder, but only for the choices that comd made by looking at
+//    the endpoint or the images: the served model, the batch size and the iterations. A resumed run
+//    has to keep those, even if the endpoint or the images have changed.
+// 4. The defaults.
+
+extension RunOptions {
+  /// What the options are applied to.
+  private enum Base {
+    case defaults
+    case earlierRun(hadClassifier: Bool)
+
+    var isDefaults: Bool { if case .defaults = self { true } else { false } }
+  }
+
+  /// The settings that these options stand for.
+  ///
+  /// - Parameters:
+  ///   - saved: the settings in the run's folder, if there are any.
+  ///   - earlier: a task's run, whose settings these options change if they lack the teacher or
+  ///     the images. The teacher then gets no requests, unless `maxTeacherRequests` is set.
+  func settings(
+    in folder: String, saved: RunSettings?, after earlier: String? = nil, _ reporter: Reporter
+  ) throws -> RunSettings {
+    var settings: RunSettings
+    let base: Base
+    let lacksTeacherOrImages = teacher.model.isEmpty || images.isEmpty
+    if let earlier, lacksTeacherOrImages {
+      settings = try inheritedSettings(of: earlier, reporter)
+      base = .earlierRun(hadClassifier: settings.classifier != nil)
+    } else {
+      settings = try defaultSettings(in: folder, saved: saved)
+      base = .defaults
+    }
+
+    // The order matters. The student depends on the task and the seed. Choosing it resets the
+    // fine-tuning settings, and the iterations depend on its kind.
+    applyGeneralOptions(to: &settings, in: folder)
+    if var task = settings.task {
+      apply(to: &task, from: base)
+      settings.task = task
+      if base.isDefaults || replacesEarlierStudent {
+        try chooseStudent(of: task, in: &settings, reporter)
+      }
+    }
+    try applyFineTuning(to: &settings)
+    chooseIterations(of: &settings, from: base, in: folder, saved: saved, reporter)
+    applyTokenLimit(to: &settings)
+    return settings
+  }
+
+  /// Even `--student auto`, which names no model, replaces the student of an earlier run.
+  private var replacesEarlierStudent: Bool { student != nil }
+
+  private func applyGeneralOptions(to settings: inout RunSettings, in folder: String) {
+    settings.run = runName(ofFolder: folder)
+    if let seed { settings.method.seed = seed }
+    if let budget = teacher.budget { settings.budget = budget }
+    if let validationSize { settings.data.validationSize = validationSize }
+  }
+
+  private func applyTokenLimit(to settings: inout RunSettings) {
+    let answerTokens = maxNewTokens ?? settings.maxTokens.answer
+    settings.maxTokens.answer = answerTokens
+    settings.task?.definition.maxTokens = answerTokens
+  }
+
+  private func apply(to task: inout TaskSettings, from base: Base) {
+    task.goal = goal
+    task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
+    if let maxTeacherRequests {
+      task.maxTeacherRequests = maxTeacherRequests
+    } else if !base.isDefaults {
+      task.maxTeacherRequests = 0
+    } else if case .labeling = goal {
+      task.maxTeacherRequests = TaskSettings.maxTeacherRequestsRange.upperBound
+    }
+    if let resolution {
+      task.resolution = resolution
+    } else if replacesEarlierStudent {
+      // The resolution of an earlier run was meant for its own student.
+      task.resolution = .auto
+    }
+    if let resolution = teacher.resolution { task.teacherResolution = resolution }
+    if let target { task.target = target }
+    if let grouping { task.grouping = grouping }
+    if !calibrates { task.calibrates = false }
+    task.imageOptions = imageOptions.overriding(task.imageOptions)
+  }
+
+  private func applyFineTuning(to settings: inout RunSettings) throws {
+    if finetunesEncoder {
+      guard settings.classifier != nil else {
+        throw ComdError.invalidInput(
+          "--finetune-encoder is for a classifier, and this student is none")
+      }
+      settings.finetune.trained = .all
+    }
+    guard let learningRate else { return }
+    if settings.finetune.trained == .heads {
+      throw ComdError.invalidInput("for a classifier, --learning-rate needs --finetune-encoder")
+    }
+    settings.finetune.learningRate = learningRate
+  }
+}
+
+// MARK: - Defaults
+
+extension RunOptions {
+  /// A run below either threshold uses small batches, so that it still takes enough steps.
+  private static let fewRequestsThreshold = 10_000
+  private static let fewImagesThreshold = 320
+  private static let smallBatchSize = 8
+  private static let smallBatchStepsMin = 15
+
+  /// The teacher, the data and the task of these options, with defaults for everything else.
+  private func defaultSettings(in folder: String, saved: RunSettings?) throws -> RunSettings {
+    let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
+    try requireConsistency()
+    var teacher = teacher
+    try teacher.keepServedModel(saved?.endpoints[.teacher]?.model)
+    let endpoint = try teacher.endpoint(for: task)
+    let models = ModelsSettings(
+      teacher: endpoint == nil ? .teacher(named: teacher.model) : .endpoint,
+      student: .student(named: student ?? TaskSettings.defaultStudent))
+    var data = DataSettings(instructions: "", images: absolutePath(images))
+    data.captions = captions.map { absolutePath($0) }
+
+    var settings: RunSettings
+    if let task {
+      let schemaFile = schema.map { absolutePath($0) }
+      settings = RunSettings(
+        task: TaskSettings(task, schemaFile: schemaFile), models: models, data: data)
+    } else {
+      settings = competitiveSettings(models, data, in: folder, saved: saved)
+    }
+    settings.endpoints[.teacher] = endpoint
+    return settings
+  }
+
+  /// The settings of a run without a prompt.
+  private func competitiveSettings(
+    _ models: ModelsSettings, _ data: DataSettings, in folder: String, saved: RunSettings?
+  ) -> RunSettings {
+    var settings = RunSettings(models: models, data: data)
+    settings.data.instructions = absolutePath(instructions ?? folder + "/questions.json")
+    if instructions == nil {
+      settings.reading.instructionsPerImage =
+        instructionsPerImage ?? Self.defaultInstructionsPerImage
+    }
+    if let maxTeacherRequests {
+      settings.method.maxTeacherRequests = maxTeacherRequests
+      // Under a limit, no request is spent on a judge.
+      settings.scores = .agreement
+    }
+    // A resumed run keeps its batch size, even if images were added.
+    let usesSmallBatches = saved?.choseSmallBatches ?? hasFewSamples
+    if usesSmallBatches {
+      settings.finetune.batch = Self.smallBatchSize
+      settings.minSteps.finetune = Self.smallBatchStepsMin
+    }
+    return settings
+  }
+
+  /// Whether the default batch size of 16 would give an iteration fewer than about 20 steps.
+  private var hasFewSamples: Bool {
+    if let maxTeacherRequests, maxTeacherRequests < Self.fewRequestsThreshold { return true }
+    guard let listing = try? ImageListing(folder: images) else { return false }
+    return (1..<Self.fewImagesThreshold).contains(listing.images.count)
+  }
+}
+
+// MARK: - The student of a task
+
+extension RunOptions {
+  /// Sets a task's student, and the defaults for its kind.
+  private func chooseStudent(
+    of task: TaskSettings, in settings: inout RunSettings, _ reporter: Reporter
+  ) throws {
+    guard let classifier = try namedOrDefaultClassifier(reporter) else {
+      try useVisionLanguageStudent(for: task, in: &settings, reporter)
+      return
+    }
+    if let conflict = settings.classifierConflict {
+      if let studentModel {
+        throw ComdError.invalidInput(
+          "--student \(studentModel) is a vision encoder, but \(conflict)")
+      }
+      // The classifier was only the default, so another kind of student may take its place.
+      try useVisionLanguageStudent(for: task, in: &settings, reporter)
+    } else {
+      settings.useClassifier(classifier)
+    }
+  }
+
+  private func useVisionLanguageStudent(
+    for task: TaskSettings, in settings: inout RunSettings, _ reporter: Reporter
+  ) throws {
+    let defaults = RunSettings(task: task, models: settings.models, data: settings.data)
+    settings.classifier = nil
+    settings.finetune = defaults.finetune
+    settings.minSteps = defaults.minSteps
+    settings.usesDefaultLoRA = true
+    settings.models.student = .student(named: studentModel ?? TaskSettings.defaultStudent)
+    // The run checks this too, but only after it has downloaded the weights.
+    if let side = resolution?.side {
+      let path = try ModelSource.path(of: settings.models.student.path, weights: false, reporter)
+      try ModelOutline(path).requireWholeTile(at: side)
+    }
+  }
+
+  /// Nil if the named student is a model that writes text.
+  private func namedOrDefaultClassifier(_ reporter: Reporter) throws -> ClassifierSettings? {
+    guard let name = studentModel else { return ClassifierSettings() }
+    let encoder = ClassifierSettings.Encoder(name)
+    let path = try ModelSource.path(of: encoder.model, weights: false, reporter)
+    if encoder.pixels == nil {
+      // With pixels in its name, even a vision-language model stands for its vision encoder.
+      guard let config = try? ModelConfig(folder: path), config.decoder == nil else { return nil }
+    } else if resolution?.side != nil {
+      throw ComdError.invalidInput("--student \(name) has its resolution: omit --resolution")
+    }
+    // This throws if the encoder does not support the resolution or the number of layers.
+    _ = try ClassifierConfig(
+      encoderAt: path, side: encoder.pixels ?? resolution?.side, layers: encoder.layers)
+    return ClassifierSettings([encoder])
+  }
+}
+
+// MARK: - Iterations
+
+extension RunOptions {
+  /// Selection by margin has paid in runs that are at least this large: see docs/results.md.
+  private static let selectionRequestsMin = 1_000
+  private static let selectionImagesPerRequestMin = 4
+  /// The iterations of a run for which comd chooses selection by margin.
+  private static let selectionIterations = 4
+
+  /// Sets the number of iterations, and how they select their training data.
+  private func chooseIterations(
+    of settings: inout RunSettings, from base: Base, in folder: String, saved: RunSettings?,
+    _ reporter: Reporter
+  ) {
+    let hasClassifier = settings.classifier != nil
+    // An earlier run's settings, --iterations and random selection each override the default.
+    let mayDefaultToMargin = base.isDefaults && iterations == nil && selection != .random
+    if settings.isLabeling, hasClassifier {
+      settings.method.iterations = LabelingPlan.iterations
+      settings.method.selection = .margin
+    } else if case .earlierRun(hadClassifier: true) = base, !hasClassifier {
+      // The iterations of the earlier run were chosen for its classifier.
+      settings.method.iterations = 1
+      settings.method.selection = .random
+    } else if mayDefaultToMargin, hasClassifier, selectionPays(settings, in: folder, saved: saved) {
+      settings.method.iterations = Self.selectionIterations
+      settings.method.selection = .margin
+      reporter.info(
+        "the classifier chooses its training images, which takes longer but makes it more "
+          + "accurate; for a random sample, pass --iterations 1")
+    }
+    if let iterations { settings.method.iterations = iterations }
+    if let selection { settings.method.selection = selection }
+  }
+
+  /// Whether a classifier's run is large enough for selection by margin. A run that has started
+  /// keeps its choice, even if images were added.
+  private func selectionPays(_ settings: RunSettings, in folder: String, saved: RunSettings?)
+    -> Bool
+  {
+    if let saved, (try? RunStore(reading: folder).hasStarted()) == true {
+      return saved.choseSelectionByMargin
+    }
+    guard let requests = settings.task?.maxTeacherRequests, requests >= Self.selectionRequestsMin
+    else { return false }
+    let imagesMin = Self.selectionImagesPerRequestMin * requests
+    // A folder that cannot be listed is reported when the run starts.
+    return (try? countImages(in: settings.data.images, upTo: imagesMin)) == imagesMin
+  }
+}
+
+// MARK: - Choices of a resumed run
+
+// The config file has no keys for these choices, so they are inferred from the values they set.
+extension RunSettings {
+  /// Without a task, options set a minimum number of steps only together with small batches.
+  fileprivate var choseSmallBatches: Bool { minSteps.finetune != nil }
+
+  /// A task has one iteration by default, and comd adds more only to select by margin.
+  fileprivate var choseSelectionByMargin: Bool { method.iterations > 1 }
+}
+
+// MARK: - Models by name
+
+extension ModelSettings {
+  /// - Parameter name: a Hub model ID, or the path of a folder or a GGUF file.
+  static func teacher(named name: String) -> ModelSettings {
+    model(named: name, ModelSettings.teacher(path:))
+  }
+
+  fileprivate static func student(named name: String) -> ModelSettings {
+    model(named: name, ModelSettings.student(path:))
+  }
+}
+
+private func model(named name: String, _ make: (_ path: String) -> ModelSettings) -> ModelSettings {
+  var settings = make(hubName(name)?.description ?? absolutePath(name))
+  settings.hubName = hubName(name)
+  return settings
+}

@@ -1,0 +1,79 @@
+package import ComdCoordinatorCore
+package import ComdDomain
+import ComdExecutors
+import ComdStore
+
+/// What the state machine has for the recipe, until the recipe takes it.
+struct RecipeInbox {
+  var jobs: [EndedJob] = []
+  var student: TrainingExport?
+  /// `RunFailure` or `ResultsRetracted`, which each of the recipe's calls then throws.
+  var interruption: (any Error)?
+}
+
+// The recipe's calls become events of the state machine.
+extension ClusterLoop: Cluster {
+  /// Runs a recipe to its end, and again from the top whenever results have been retracted.
+  ///
+  /// It has a thread of its own, because a recipe reads files and computes without suspending.
+  package nonisolated func run(_ recipe: @Sendable (RunContext) async throws -> Void) async throws {
+    try await withTaskExecutorPreference(ThreadExecutor(label: "recipe")) {
+      while true {
+        await forgetRetraction()
+        do {
+          return try await recipe(RunContext(store: store, cluster: self, progress: recipeProgress))
+        } catch is ResultsRetracted {
+          continue
+        } catch {
+          // A recipe may also fail over something that was retracted while it was reading.
+          guard await inbox.interruption is ResultsRetracted else { throw error }
+        }
+      }
+    }
+  }
+
+  package func enter(_ phase: RunPhase, keepsJobs: Bool) throws {
+    inbox.jobs = []
+    try handleForRecipe(.phaseBegan(phase, keepsJobs: keepsJobs))
+  }
+
+  package func submit(_ requests: [LabeledRequest], outlook: JobOutlook) throws -> Int {
+    try handleForRecipe(.submitted(requests, outlook))
+    return machine.window
+  }
+
+  package func endedJobs() async throws -> [EndedJob] {
+    try await waitForInbox { !$0.jobs.isEmpty }
+    defer { inbox.jobs = [] }
+    return inbox.jobs
+  }
+
+  package func train(_ plan: TrainingPlan) async throws -> TrainingExport {
+    try handleForRecipe(.trainingRequested(plan))
+    try await waitForInbox { $0.student?.training == plan.training }
+    guard let student = inbox.student else { preconditionFailure("the student has arrived") }
+    inbox.student = nil
+    return student
+  }
+
+  package func summary() -> PhaseSummary { machine.summary }
+
+  private func forgetRetraction() {
+    if inbox.interruption is ResultsRetracted { inbox.interruption = nil }
+  }
+
+  private func handleForRecipe(_ event: Event) throws {
+    if let interruption = inbox.interruption { throw interruption }
+    try handle(event)
+    if let interruption = inbox.interruption { throw interruption }
+  }
+
+  private func waitForInbox(until isReady: (RecipeInbox) -> Bool) async throws {
+    while true {
+      if let interruption = inbox.interruption { throw interruption }
+      if isReady(inbox) { return }
+      await inboxChanged.wait()
+      try Task.checkCancellation()
+    }
+  }
+}

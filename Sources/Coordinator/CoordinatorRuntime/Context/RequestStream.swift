@@ -1,0 +1,141 @@
+import ComdCoordinatorCore
+package import ComdDomain
+import ComdStore
+
+/// Sends requests to a cluster a window at a time, and returns their replies as they arrive.
+///
+/// A request whose job is already stored is not sent again: its stored outcome is returned, or the
+/// running job is awaited.
+package final class RequestStream {
+  package struct Reply {
+    package var label: JobLabel
+    /// Nil if the job was quarantined.
+    package var result: GenerationResult?
+  }
+
+  /// How many more requests the recipe expects to add. The status counts them as waiting.
+  package var dependent = 0
+
+  private let context: RunContext
+  private let toleratesFailures: Bool
+  private let lists: [Requests]
+  /// For each list, the positions of the requests that are not built yet.
+  private var unsent: [ArraySlice<Int>]
+  /// Requests from `add`. They are sent at once, whether or not the window has room.
+  private var added: [LabeledRequest] = []
+  /// The addresses of the requests whose jobs are unfinished.
+  private var awaited: [JobLabel: Digest] = [:]
+  private var replies: ArraySlice<Reply> = []
+  /// How many requests of each list have no reply yet, by the name of its array.
+  private var unanswered: [String: Int] = [:]
+  /// Nil until the cluster has been asked for it.
+  private var window: Int?
+
+  init(_ lists: [Requests], in context: RunContext, toleratesFailures: Bool) {
+    self.lists = lists
+    self.context = context
+    self.toleratesFailures = toleratesFailures
+    unsent = lists.map { $0.positions[...] }
+    for list in lists where !list.isEmpty {
+      unanswered[list.array.name, default: 0] += list.positions.count
+    }
+  }
+
+  /// Adds a request, whose reply `next` will return like the others.
+  package func add(_ label: JobLabel, _ request: GenerationRequest) {
+    added.append(LabeledRequest(label, request))
+  }
+
+  /// Returns another reply; nil when every request has had its own.
+  ///
+  /// - Throws: as `Cluster` does.
+  package func next() async throws -> Reply? {
+    do {
+      while replies.isEmpty {
+        try Task.checkCancellation()
+        try await submit()
+        if !replies.isEmpty { break }
+        if !awaited.isEmpty {
+          receive(try await context.cluster.endedJobs())
+        } else if unsentCount == 0 {
+          return nil
+        }
+      }
+    } catch RunFailure.tooManyQuarantined(let summary, let jobs, let allowed) {
+      throw RunFailure.tooManyQuarantined(summary.naming(lists), jobs: jobs, allowed: allowed)
+    }
+    let reply = replies.removeFirst()
+    if let count = unanswered[reply.label.array.name] {
+      unanswered[reply.label.array.name] = count > 1 ? count - 1 : nil
+    }
+    return reply
+  }
+
+  private var unsentCount: Int { unsent.reduce(0) { $0 + $1.count } }
+
+  /// Sends the added requests and as many others as the window has room for.
+  private func submit() async throws {
+    let requests = try added + takeUnsent(room)
+    added = []
+    let new = try withoutStoredJobs(requests)
+    for request in new { awaited[request.label] = request.address }
+    let outlook = JobOutlook(
+      unsubmitted: unsentCount, dependent: dependent, toleratesFailures: toleratesFailures,
+      activeArrays: Set(unanswered.keys))
+    window = try await context.cluster.submit(new, outlook: outlook)
+  }
+
+  /// The window is refilled a quarter at a time, because each submission is a transaction.
+  private var room: Int {
+    guard let window else { return 0 }
+    let free = window - awaited.count - added.count
+    return free >= min(unsentCount, (window + 3) / 4) ? free : 0
+  }
+
+  private func takeUnsent(_ count: Int) throws -> [LabeledRequest] {
+    var requests: [LabeledRequest] = []
+    for (place, list) in lists.enumerated() {
+      while requests.count < count, let position = unsent[place].popFirst() {
+        requests.append(try list.labeledRequest(at: position))
+      }
+    }
+    return requests
+  }
+
+  /// Takes the outcomes that the store has, and returns the requests that need a new job.
+  private func withoutStoredJobs(_ requests: [LabeledRequest]) throws -> [LabeledRequest] {
+    if requests.isEmpty { return [] }
+    var new: [LabeledRequest] = []
+    var outdated: [JobID] = []
+    let stored = try context.store.jobs(labeled: requests.map(\.label))
+    for (request, job) in zip(requests, stored) {
+      guard let job else {
+        new.append(request)
+        continue
+      }
+      switch (job.state, isSameRequest: job.address == request.address) {
+      case (.unfinished, isSameRequest: true): awaited[request.label] = request.address
+      case (.done(let result), isSameRequest: true):
+        replies.append(Reply(label: request.label, result: result))
+      case (.quarantined, isSameRequest: true): replies.append(Reply(label: request.label))
+      case (.retracted, _), (_, isSameRequest: false):
+        outdated.append(job.id)
+        new.append(request)
+      }
+    }
+    try context.store.discard(outdated)
+    return new
+  }
+
+  /// A job from before a restart may end before its request is built. It is ignored here, and
+  /// `withoutStoredJobs` finds it later.
+  private func receive(_ jobs: [EndedJob]) {
+    replies = []
+    for job in jobs where awaited[job.label] == job.address {
+      awaited[job.label] = nil
+      var reply = Reply(label: job.label)
+      if case .success(let result) = job.outcome { reply.result = result }
+      replies.append(reply)
+    }
+  }
+}

@@ -1,0 +1,170 @@
+package import ComdCoordinatorCore
+package import ComdDomain
+package import ComdStore
+
+/// Everything with which a recipe computes: phases, requests and training runs.
+///
+/// A recipe is an async function that resumes by running again from the top. That takes seconds,
+/// because nothing is done twice:
+/// - `phase` and `once` store what their body returns, and skip the body from then on;
+/// - `ask` and `stream` send only the requests that have not ended yet;
+/// - `train` continues from the last committed step.
+///
+/// In return, a recipe has to be deterministic. What it decides from the clock or the budget
+/// belongs in `once`, and it must not depend on the order in which results arrive.
+///
+/// If a worker turns out to be faulty, the store forgets everything since the last finished
+/// training run. The next call then throws `ResultsRetracted`, and the coordinator runs the recipe
+/// again.
+///
+/// A recipe makes one call at a time.
+package final class RunContext {
+  package let store: RunStore
+  package let progress: RecipeProgress
+  let cluster: any Cluster
+  private let knownRetractions: Int
+
+  package init(store: RunStore, cluster: any Cluster, progress: RecipeProgress = RecipeProgress())
+    throws
+  {
+    self.store = store
+    self.cluster = cluster
+    self.progress = progress
+    knownRetractions = try store.retractions()
+  }
+
+  // MARK: Phases and decisions
+
+  /// Runs one phase, unless the run has finished it before.
+  ///
+  /// - Returns: what `body` returns, now or at that time. It is stored as JSON, so it should be
+  ///   small: see `record`.
+  package func phase<Value: Codable>(_ phase: RunPhase, _ body: () async throws -> Value)
+    async throws -> Value
+  {
+    try await once(phase.name) {
+      try await enter(phase)
+      return try await body()
+    }
+  }
+
+  /// Runs a phase that leaves only results and records, unless the run has finished it before.
+  package func phase(_ phase: RunPhase, _ body: () async throws -> Void) async throws {
+    let _: Bool = try await self.phase(phase) {
+      try await body()
+      return true
+    }
+  }
+
+  /// Returns the value that is stored under `name`, or else computes and stores it.
+  package func once<Value: Codable>(_ name: String, _ decide: () async throws -> Value) async throws
+    -> Value
+  {
+    // The explicit wrapping distinguishes a stored nil from a decision that was never made.
+    if let stored: Value = try store.decision(name) as Value? { return stored }
+    let value = try await decide()
+    try Task.checkCancellation()
+    try store.setDecision(name, value, knownRetractions: knownRetractions)
+    return value
+  }
+
+  /// Announces a phase without storing its outcome. A resumed recipe must skip this call once the
+  /// phase is over, as it does inside `once`: entering a phase that the run has left would discard
+  /// the jobs of the present one.
+  ///
+  /// - Parameter keepsJobs: false if the phase's inputs have changed since it was interrupted.
+  package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
+    try await cluster.enter(phase, keepsJobs: keepsJobs)
+  }
+
+  /// Stores rows for later phases and for reports. A phase that is interrupted and runs again may
+  /// write them again.
+  package func record(_ records: [Record]) throws {
+    try store.write(records, knownRetractions: knownRetractions)
+  }
+
+  package func show(_ message: RecipeMessage) async { await cluster.show(message) }
+
+  // MARK: Requests
+
+  /// Has the workers answer all of these requests, and waits for that. Afterwards,
+  /// `store.results(of:)` has the results by index; a request that was quarantined has none.
+  ///
+  /// - Parameters:
+  ///   - toleratesFailures: whether any number of the requests may be quarantined.
+  ///   - followedBy: how many further requests the phase is expected to send.
+  ///   - onResult: called with each result that was not there before, in any order.
+  /// - Throws: `RunFailure` if too many requests are quarantined, or all of them.
+  package func ask(
+    _ lists: [Requests], toleratesFailures: Bool = false, followedBy dependent: Int = 0,
+    onResult: (GenerationResult) async -> Void = { _ in }
+  ) async throws {
+    let stream = RequestStream(
+      try lists.map(withoutEnded), in: self, toleratesFailures: toleratesFailures)
+    stream.dependent = dependent
+    while let reply = try await stream.next() {
+      if let result = reply.result { await onResult(result) }
+    }
+    if !toleratesFailures { try await requireAnyResult(of: lists) }
+  }
+
+  package func ask(
+    _ list: Requests, toleratesFailures: Bool = false, followedBy dependent: Int = 0,
+    onResult: (GenerationResult) async -> Void = { _ in }
+  ) async throws {
+    try await ask(
+      [list], toleratesFailures: toleratesFailures, followedBy: dependent, onResult: onResult)
+  }
+
+  /// Returns the replies to these requests as they arrive, so that a recipe can add requests that
+  /// depend on them while the others are still running. Stored replies are returned, too.
+  package func stream(_ list: Requests) -> RequestStream {
+    RequestStream([list], in: self, toleratesFailures: false)
+  }
+
+  /// How the jobs of the current phase have ended, with the records that `lists` name for them.
+  package func summary(naming lists: [Requests]) async -> PhaseSummary {
+    await cluster.summary().naming(lists)
+  }
+
+  /// How many stored jobs of an array are compared with their requests when a phase resumes.
+  private static let spotChecks = 200
+
+  /// Skips the requests whose jobs have ended, without building them: there may be millions.
+  ///
+  /// That relies on an index always standing for the same request. A sample is checked, in case a
+  /// recipe has been edited. If one differs, nothing is skipped, and the stream compares them all.
+  private func withoutEnded(_ list: Requests) throws -> Requests {
+    if list.isEmpty { return list }
+    let ended = try store.endedIndices(of: list.array)
+    let skipped = list.filter(ended.contains)
+    let sample = try skipped.evenSample(Self.spotChecks).map { try list.labeledRequest(at: $0) }
+    let stored = try store.jobs(labeled: sample.map(\.label))
+    let isUnchanged = zip(sample, stored).allSatisfy { $0.address == $1?.address }
+    return isUnchanged ? list.filter { !ended.contains($0) } : list
+  }
+
+  /// Throws if every job of the phase was quarantined, and these requests have no earlier result.
+  private func requireAnyResult(of lists: [Requests]) async throws {
+    let summary = await summary(naming: lists)
+    guard summary.ended > 0, summary.quarantined == summary.ended else { return }
+    for list in lists {
+      let quarantined = try store.quarantinedIndices(of: list.array)
+      if !list.filter({ !quarantined.contains($0) }).isEmpty { return }
+    }
+    throw RunFailure.noUsableResults(summary)
+  }
+
+  // MARK: Training
+
+  /// Trains a student on the cluster, or continues the training run with this id.
+  ///
+  /// - Parameter makePlan: builds the samples and the plan. It is only called if no plan is stored.
+  /// - Returns: the digest of the trained student's manifest.
+  package func train(_ id: TrainingID, makePlan: () throws -> TrainingPlan) async throws -> Digest {
+    let begun = try store.trainings().first { $0.plan.training == id && !$0.isVoid }
+    let plan = try begun?.plan ?? makePlan()
+    precondition(plan.training == id, "the plan is that of \(id)")
+    return try await cluster.train(plan).model
+  }
+}

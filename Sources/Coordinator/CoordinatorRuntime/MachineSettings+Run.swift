@@ -1,0 +1,21 @@
+import ComdCoordinatorCore
+import ComdDomain
+import ComdSettings
+
+extension MachineSettings {
+  /// The part of `cluster.yaml` that the state machine needs.
+  init(_ settings: RunSettings, kernelSet: String?) {
+    self.init(run: settings.run)
+    self.kernelSet = kernelSet
+    timing = settings.timing
+    servedModels = Set(settings.endpoints.values.map(\.digest)).sorted()
+    if settings.engine?.serve != nil {
+      hasExternalEngine = true
+      // A GPU server handles hundreds of concurrent requests.
+      limits.heldJobsMax = 512
+    }
+    fineTuningCommand = settings.engine?.train
+    dependsOnKernels = !settings.isExternal(.student)
+    toleratedFailureShare = settings.toleratedFailureShare
+  }
+}

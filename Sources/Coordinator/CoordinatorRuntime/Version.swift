@@ -1,0 +1,2 @@
+/// The version shown by `comd --version` and recorded in reports and manifests.
+public let comdVersion = "2.0.0"

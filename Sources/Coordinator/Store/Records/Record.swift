@@ -1,0 +1,106 @@
+public import ComdDomain
+public import ComdTasks
+
+/// A row that a recipe stores for its own later phases, and for reports and the dashboard. There
+/// may be millions, which is why they are tables and not decisions.
+public enum Record: Hashable, Sendable {
+  /// New instructions, which enter the cache pool and the tuning pool of `iteration`.
+  case instructions([Instruction], iteration: Int)
+  case trainingImages([TrainingImage])
+  case assessment(of: InstructionID, iteration: Int, Assessment)
+  case proposal(from: InstructionID, iteration: Int, ProposalOutcome)
+  case score(EvaluationScore)
+}
+
+/// Writes records within one transaction.
+struct RecordWriter {
+  let db: Database
+  /// The value of the column `after_training`; nil for inputs, which are derived from no result.
+  let afterTraining: Int?
+
+  func write(_ record: Record) throws {
+    switch record {
+    case .instructions(let instructions, let iteration):
+      for instruction in instructions { try write(instruction, iteration: iteration) }
+    case .trainingImages(let images):
+      for image in images {
+        try insert(
+          into: "training_images",
+          [image.number, image.iteration, image.name, image.digest, image.label])
+      }
+    case .assessment(let instruction, let iteration, let assessment):
+      try insert(into: "assessments", [instruction.number, iteration] + assessment.columns)
+    case .proposal(let source, let iteration, let outcome):
+      try insert(into: "proposals", [source.number, iteration] + outcome.columns)
+    case .score(let score):
+      let key: SQLValues = [score.iteration, score.set, score.subject]
+      try insert(into: "evaluations", key + [score.items, score.correct, score.credits])
+      for (place, category) in score.categories.enumerated() {
+        try insert(
+          into: "evaluation_categories",
+          key + [place, category.name, category.items, category.correct])
+      }
+    }
+  }
+
+  private func write(_ instruction: Instruction, iteration: Int) throws {
+    let images = instruction.images.isEmpty ? nil : instruction.images.flatMap(\.bytes)
+    let content: SQLValues = [
+      instruction.id.number, images, instruction.text, instruction.type.name,
+    ]
+    let lineage: SQLValues =
+      switch instruction.lineage {
+      case .imported(let record, let turn): [record, turn, nil, nil]
+      case .augmented(let source, let written): [nil, nil, source.number, written]
+      }
+    try insert(into: "instructions", content + lineage + [iteration])
+    guard instruction.explicitMessages != nil || instruction.reference != nil else { return }
+    let messages = instruction.explicitMessages.map { explicit in
+      var writer = ByteWriter()
+      writer.messages(explicit)
+      return writer.bytes
+    }
+    try insert(
+      into: "instruction_details", [instruction.id.number, messages, instruction.reference])
+  }
+
+  /// - Parameter values: of all columns but the last, which is `after_training`.
+  private func insert(into table: String, _ values: SQLValues) throws {
+    let placeholders = String(repeating: "?, ", count: values.count)
+    try db.run(
+      "INSERT OR IGNORE INTO \(table) VALUES (\(placeholders)?)", values + [afterTraining])
+  }
+}
+
+extension Assessment {
+  /// The values of the columns from `first_teacher` to `last_text`.
+  fileprivate var columns: SQLValues {
+    switch self {
+    case .judged(let first, let second, let difficulty, let difficult):
+      [first.teacher, first.student, second.teacher, second.student, difficulty, difficult, nil]
+    case .unjudged(let lastText): [nil, nil, nil, nil, nil, nil, lastText]
+    }
+  }
+}
+
+/// The column `outcome` of `proposals`. The codes are part of the schema.
+enum ProposalCode: Int, SQLValue {
+  case admitted = 0
+  case empty, form, tooSimilar, failed
+
+  var stored: StoredValue { rawValue.stored }
+}
+
+extension ProposalOutcome {
+  /// The values of `outcome`, `instruction`, `rouge_l` and `form`.
+  fileprivate var columns: SQLValues {
+    switch self {
+    case .admitted(let id): [ProposalCode.admitted, id.number, nil, nil]
+    case .rejected(.empty): [ProposalCode.empty, nil, nil, nil]
+    case .rejected(.form(let words)): [ProposalCode.form, nil, nil, words]
+    case .rejected(.tooSimilar(let id, let score)):
+      [ProposalCode.tooSimilar, id.number, score, nil]
+    case .rejected(.failed): [ProposalCode.failed, nil, nil, nil]
+    }
+  }
+}

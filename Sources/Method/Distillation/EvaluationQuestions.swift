@@ -1,0 +1,64 @@
+public import ComdDomain
+
+/// An evaluation set: questions with known answers, formatted as prompts.
+public struct EvaluationQuestions: Hashable, Codable, Sendable {
+  public var name: String
+  public var items: [EvaluationQuestion]
+  /// The same questions as the teacher is asked them; nil if its wording is the student's.
+  public var teacherItems: [EvaluationQuestion]?
+  public var sampling: RoleSampling
+  public init(name: String, items: [EvaluationQuestion], sampling: RoleSampling) {
+    self.name = name
+    self.items = items
+    self.sampling = sampling
+  }
+}
+
+public struct EvaluationQuestion: Hashable, Codable, Sendable {
+  public var messages: [Message<Digest>]
+  /// Prefilled at the start of the answer.
+  public var answerPrefix: String?
+  /// The answer is the most likely of these; nil: free-form generation.
+  public var choices: [String]?
+  /// See `Instruction.reference`.
+  public var reference: String?
+
+  public var images: [Digest] { messages.flatMap(\.images) }
+  /// As `Instruction.text`.
+  public var text: String { messages.question }
+
+  /// The question with an instruction's prompt.
+  public init(_ instruction: Instruction) {
+    messages = instruction.messages
+    reference = instruction.reference
+  }
+
+  public init(images: [Digest], text: String, answerPrefix: String? = nil) {
+    messages = [.user(text, images: images)]
+    self.answerPrefix = answerPrefix
+  }
+}
+
+/// How far a subject agrees with the teacher on the validation set.
+public struct ValidationCredits: Hashable, Sendable {
+  /// The agreement on each item, from 0 to 1. An item that does not count has no entry.
+  public var credits: [Int: Double]
+  /// Messages for the run's log.
+  public var note: String?
+  public var warning: String?
+
+  public init(_ credits: [Int: Double]) { self.credits = credits }
+
+  /// Scores free-form replies by their ROUGE-L similarity to the teacher's, which tolerates
+  /// truncation. Questions that the teacher could not answer do not count.
+  ///
+  /// - Parameters:
+  ///   - replies: the subject's replies, by item.
+  ///   - teacher: the teacher's replies, by item.
+  public init(comparing replies: [Int: GenerationResult], to teacher: [Int: GenerationResult]) {
+    credits = [:]
+    for (item, reference) in teacher {
+      credits[item] = replies[item].map { similarity(of: $0.text, to: reference.text) } ?? 0
+    }
+  }
+}

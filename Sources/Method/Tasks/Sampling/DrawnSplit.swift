@@ -1,0 +1,48 @@
+public import ComdDomain
+
+/// A new split, and what was noticed about the images while it was drawn.
+public struct DrawnSplit {
+  /// Why an image is not used.
+  public enum Exclusion: Hashable, Sendable {
+    /// It has the same bytes as this image.
+    case copy(of: String)
+    /// It is in one group with this validation image.
+    case nearDuplicate(of: String)
+    /// It is in a folder of the validation set.
+    case validationFolder
+  }
+
+  public let split: TaskSplit
+  /// The images that cannot be used, in the order in which they were met.
+  public let excluded: [(name: String, reason: Exclusion)]
+  /// The images that the earlier run was evaluated on, and that have been deleted or changed. They
+  /// may be those that its student got wrong, so the others are no longer a random sample.
+  public let lost: [String]
+  /// The images whose human label is ignored, because a copy of them has another one.
+  public let labelConflicts: [(name: String, copy: String)]
+  /// The images with a human label that are neither trained nor evaluated on, because they are
+  /// related to validation images.
+  public let unusedLabels: [TaskSplit.Item]
+  /// The number of validation images that look like most other images (`ImageGroups.lookalikes`).
+  public let lookalikes: Int
+  /// The brightness, color and sharpness of the images that were compared with each other.
+  public let appearance: Appearance?
+  let images: ImageCache
+
+  /// From this `Thumbnail.edgeSimilarity` on, two images probably show the same scene.
+  private static let neighborSimilarity: Float = 0.8
+  /// The most training images that each validation image is compared with. That takes a second or
+  /// two for the largest default validation set.
+  private static let neighborsMax = 2_000
+
+  /// Finds the validation images that look like a training image, but are not in its group.
+  public func findNeighbored() -> [Digest] {
+    let training = split.training.prefix(Self.neighborsMax).compactMap {
+      images[$0.name]?.thumbnail
+    }
+    return split.validation.filter { item in
+      guard let own = images[item.name]?.thumbnail else { return false }
+      return training.contains { own.edgeSimilarity(to: $0) >= Self.neighborSimilarity }
+    }.map(\.digest)
+  }
+}

@@ -1,0 +1,84 @@
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+
+/// Competitive distillation: the student learns from the teacher's answers, a judge finds the
+/// instructions that are still difficult for it, and an augmentor writes more of those.
+///
+/// Where a default differs from the paper, the paper's choice is in parentheses. `preset: paper`
+/// selects all of those.
+///
+/// - Source: Li et al. 2023, section 3.
+func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
+  let method = inputs.settings.method
+
+  // Eq. 4: the tuning pool D_T and the cache pool D_C both start as the user's instructions. If
+  // there are only images, the teacher first writes instructions about them (not in the paper).
+  let data = try await readInstructions(run, inputs)
+  var pools = data.firstPools
+
+  let teacher = InstructionTeacher(run, inputs)
+  let judge = Judge(run, inputs, teacher: teacher)
+  let augmentor = Augmentor(run, inputs, data: data)
+  let trainer = VLMTrainer(run, inputs)
+  let evaluator = Evaluator(run, inputs, validation: data.validation)
+
+  // Section 3.2: pretraining on filtered captions aligns the projector.
+  var student = try await trainer.pretrainProjector(of: inputs.models.student)
+  try await evaluator.evaluate(student, after: 0)
+
+  for iteration in stride(from: 1, through: method.iterations, by: 1) {
+    let isLast = iteration == method.iterations
+    run.progress.show(pools)
+
+    // Section 3.3.1: the teacher answers D_T. The student is fine-tuned on the answers to D_C
+    // (paper: D_T), with the loss on the answer tokens only (eq. 1 to 3).
+    try await teacher.answer(pools, iteration: iteration)
+    student = try await trainer.fineTune(student, iteration: iteration) { skips in
+      try teacher.trainingAnswers(to: pools, noting: &skips)
+    }
+
+    // Not in the paper: agreement on the validation set decides when to stop early.
+    try await evaluator.evaluate(student, after: iteration)
+    if !isLast, try evaluator.hasPlateaued(after: iteration) {
+      return .noGain(inIteration: iteration)
+    }
+
+    // Not in the paper: if the user has more instructions than the teacher may answer, the next
+    // ones are selected from those, and neither the judge nor the augmentor is asked.
+    if !data.augments {
+      if isLast { break }
+      let selected = try await data.selectInstructions(for: student, after: pools, iteration, run)
+      if selected.isEmpty { return .exhausted(afterIteration: iteration) }
+      pools.refresh(withNumbered: selected)
+      continue
+    }
+
+    // Section 3.3.2: the student answers D_C, and the judge scores both models' answers in both
+    // orders (eq. 5). The mean scores give each instruction's difficulty (eq. 6). Only a sample is
+    // judged if the difficulty decides nothing (paper: all of D_C).
+    try await judge.assessDifficulty(for: student, on: pools, iteration: iteration)
+    if isLast { break }
+
+    // Section 3.3.3: the augmentor writes new instructions from random ones (paper: from the
+    // difficult ones, and as many easy ones). Those that pass the ROUGE-L filter replace D_T and
+    // join D_C.
+    let written = try await augmentor.writeInstructions(from: pools, iteration: iteration)
+    if written.isEmpty { return .nothingNew(afterIteration: iteration) }
+    pools.refresh(withNumbered: written)
+  }
+  return .allIterations
+}
+
+/// The recipe of a run without a task.
+struct CompetitiveRecipe: Recipe {
+  func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
+    try await competitiveDistillation(run, inputs)
+  }
+
+  func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {
+    try InstructionReport(inputs: inputs).complete(&report)
+  }
+}

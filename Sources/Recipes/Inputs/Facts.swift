@@ -1,0 +1,34 @@
+import ComdCoordinatorRuntime
+import ComdDomain
+
+// The names under which the recipes store a run's inputs and figures for its report. Unlike a
+// decision, a fact is not deleted when results are retracted.
+extension Fact {
+  /// The digest of each setting and input file that the run was started with.
+  static let pinned = "pinned"
+  static let config = "config_sha256"
+  /// The digest of the model in this role.
+  static func model(_ role: String) -> String { "model_\(role)" }
+  /// Set once the weights of the model with this manifest digest have been checked.
+  static func checkedModel(_ digest: Digest) -> String { "checked_\(digest.hex)" }
+  static let chatTemplate = "chat_template"
+
+  /// The questions in use from an evaluation set, by its title.
+  static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
+  /// The `InstructionPlan` of a run without a task.
+  static let instructionPlan = "instruction_plan"
+  /// The instruction file's short answers.
+  static let knownAnswers = "known_answers"
+  /// The digest of the images for which first instructions were last requested.
+  static let bootstrapImages = "bootstrap_images"
+  /// How many retractions there had been when the first instructions were saved.
+  static let retractionsAtBootstrap = "retractions_at_bootstrap"
+
+  /// The report's counts of the instructions that the teacher generated.
+  static let firstInstructions = "first_instructions"
+  /// The number of pretraining samples.
+  static let pairs = "pretraining_pairs"
+  /// The number of truncated teacher answers in the student's training data.
+  static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
+  static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }
+}

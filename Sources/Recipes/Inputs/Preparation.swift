@@ -1,0 +1,126 @@
+import ComdCoordinatorRuntime
+import ComdChatTemplates
+import ComdCoordinatorCore
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import Foundation
+import ComdBlobStore
+package import Logging
+import ComdPromptEncoding
+package import ComdSettings
+package import ComdStore
+
+/// The local models that will be prompted, each with its chat template.
+typealias PromptedModels = [(CheckedModel, ChatTemplate)]
+
+/// A run's folder with its settings, and the means to read the user's files into it. Its extensions
+/// read each kind of input completely, and report problems before anything is computed.
+package struct Preparation: Sendable {
+  var settings: RunSettings
+  let recipe: any Recipe
+  let prompts: PromptSet
+  package let store: RunStore
+  let reader: RecordReader
+  let folder: RunFolder
+  let progress: PreparationProgress
+  let log: Logger
+
+  var fileDigests: FileDigestCache { reader.fileDigests }
+
+  /// Pins the run's inputs, and stores its present limits.
+  ///
+  /// - Throws: `PreparationError.otherInputs` if the run was started with other inputs.
+  init(_ settings: RunSettings, recipe: any Recipe, in run: OpenedRun, log: Logger) throws {
+    self.settings = settings
+    self.recipe = recipe
+    self.log = log
+    store = run.store
+    progress = run.progress
+    prompts = try settings.loadPrompts()
+    folder = RunFolder(path: store.folder)
+    let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
+    reader = RecordReader(fileDigests: run.fileDigests, folder: images, progress: progress)
+    try pinInputs()
+    try store.setValue(TeacherLimits.fact, TeacherLimits(settings))
+  }
+
+  /// Opens a run without a coordinator, and pins its inputs. The caller closes `store`.
+  package init(_ settings: RunSettings, runFolder: String, log: Logger) throws {
+    try self.init(settings, recipe: settings.recipe, in: OpenedRun(folder: runFolder), log: log)
+  }
+
+  /// Imports the results of an earlier run, and what the recipe keeps of it.
+  func inherit(from earlier: String, loggingTo log: Logger) throws {
+    let count = try store.importResults(from: earlier)
+    log.notice("imported \(count) results from \(earlier)")
+    if try !store.hasStarted() { try recipe.inherit(from: earlier, into: store) }
+  }
+
+  /// If any prompt has an image, all models need a vision tower.
+  func checkVision(
+    _ models: PromptedModels, asked pool: [Instruction], _ evaluationSets: [LoadedEvaluationSet]
+  ) throws {
+    let hasImages =
+      pool.contains { !$0.images.isEmpty }
+      || evaluationSets.contains { $0.asked.items.contains { !$0.images.isEmpty } }
+    if hasImages { for (model, _) in models { try model.requireVision() } }
+  }
+
+  /// Instructions whose images were changed or removed since the run started are unusable. A few
+  /// are skipped, like those with corrupt images at the start.
+  func checkImages() throws {
+    let changed = fileDigests.changedFiles()
+    guard let first = changed.first else { return }
+    let total = fileDigests.count
+    let what = "\(changed.count) of \(total) files since changed or removed (first: \(first))"
+    if changed.count > max(10, Int(settings.reading.badRecords * Double(total))) {
+      throw PreparationError.otherInputs(folder: folder.path, changed: [what])
+    }
+    for file in changed {
+      log.warning(
+        "\(file) was changed or removed since the run started; skipping its instructions")
+    }
+  }
+
+  /// Returns a problem if a prompt leaves no room for an answer in a model's context.
+  func tooLong(
+    _ messages: [Message<Digest>], for models: PromptedModels
+  ) -> DataProblem.Kind? {
+    for (model, template) in models {
+      let prompt = prompts.answer(messages, in: template)
+      if model.fits(prompt) { continue }
+      return .tooLong(tokens: model.length(of: prompt), limit: model.contextLength - 1)
+    }
+    return nil
+  }
+}
+
+extension RunSettings {
+  /// Names of the evaluation sets in reports. A table is named after its file. Duplicate names,
+  /// including the validation set's, are numbered.
+  var evaluationTitles: [String] {
+    var uses = [RunReport.validationSet: 1]
+    return evaluate.map { evaluation in
+      let file = URL(filePath: evaluation.path).deletingPathExtension().lastPathComponent
+      let title = evaluation.name == .table ? file : evaluation.name.rawValue
+      let number = (uses[title] ?? 0) + 1
+      uses[title] = number
+      return number == 1 ? title : "\(title)-\(number)"
+    }
+  }
+}
+
+extension CheckedModel {
+  /// - Throws: `PreparationError.model` if the model has no vision tower.
+  func requireVision() throws {
+    if seesImages { return }
+    throw PreparationError.model(
+      path: path,
+      what: lacksImageProcessor
+        ? "preprocessor_config.json is missing, so the model cannot process images; download it"
+        : "the run has images, but this model has no vision tower; `comd model assemble` combines "
+          + "a vision tower with a language model, and a GGUF file needs the mmproj.gguf that "
+          + "`comd model convert` wrote with it")
+  }
+}

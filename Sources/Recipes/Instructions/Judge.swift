@@ -1,0 +1,160 @@
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+
+/// Measures how difficult each instruction is for the student, from the judge's scores of the
+/// teacher's and the student's answers.
+struct Judge {
+  private let run: RunContext
+  private let inputs: RunInputs
+  private let teacher: InstructionTeacher
+
+  private var method: Method { inputs.settings.method }
+
+  init(_ run: RunContext, _ inputs: RunInputs, teacher: InstructionTeacher) {
+    self.run = run
+    self.inputs = inputs
+    self.teacher = teacher
+  }
+
+  /// Records an `Assessment` of each instruction, which `store.assessments(iteration:)` returns.
+  ///
+  /// An instruction is judged as soon as the student has answered it, so that the judge and the
+  /// student work at the same time.
+  ///
+  /// - Source: Li et al. 2023, section 3.3.2.
+  func assessDifficulty(for student: Digest, on pools: Pools, iteration: Int) async throws {
+    let scores = try await testedScoreSource(on: pools)
+    try await run.phase(.assessing(iteration)) {
+      let instructions = method.instructionsToAssess(in: iteration, pools: pools)
+      try await teacher.replaceRetractedAnswers(to: instructions)
+      var assessments = try AssessmentLog(run, iteration: iteration)
+      let unanswered = try run.store.unansweredInstructions()
+      let remaining = instructions.filter {
+        !assessments.contains($0.id) && !unanswered.contains($0.id)
+      }
+
+      let studentArray = JobArray.studentAnswers(iteration: iteration)
+      let studentRequests = Requests(studentArray, about: remaining[...]) { [inputs] in
+        inputs.requests.answer(of: student, to: $0, iteration: iteration)
+      }
+      let stream = run.stream(studentRequests)
+      var pending = PendingAssessments(inputs, scores: scores, iteration: iteration, on: stream)
+      // The status also counts the judgments of those answers that have not arrived yet.
+      let judgmentsPerAnswer = scores == .agreement ? 0 : PresentationOrder.allCases.count
+      stream.dependent = remaining.count * judgmentsPerAnswer
+
+      while let reply = try await stream.next() {
+        let id = InstructionID(Int64(reply.label.index))
+        if reply.label.array == studentArray {
+          stream.dependent -= judgmentsPerAnswer
+          guard let pair = try pair(of: pools[id], with: reply.result) else { continue }
+          if let assessment = assessmentWithoutJudge(of: pair, scores: scores) {
+            try assessments.add(assessment, of: id)
+          } else {
+            pending.askInBothOrders(about: pair)
+          }
+        } else if let assessment = pending.receive(reply) {
+          try assessments.add(assessment, of: id)
+        }
+      }
+      try assessments.flush()
+      try await requireSomeScores(in: assessments, naming: studentRequests)
+    }
+  }
+
+  /// Nil if either model has no answer.
+  private func pair(of instruction: Instruction?, with student: GenerationResult?) throws
+    -> AnswerPair?
+  {
+    guard let instruction, let student else { return nil }
+    guard let teacherAnswer = try teacher.storedAnswer(to: instruction) else { return nil }
+    return AnswerPair(instruction, teacher: teacherAnswer, student: student.text)
+  }
+
+  /// Compares the answers by their words if they are the same, or if the run has no judge.
+  ///
+  /// - Returns: nil if the judge has to be asked.
+  private func assessmentWithoutJudge(of pair: AnswerPair, scores: ScoreSource) -> Assessment? {
+    guard scores == .agreement || similarity(of: pair.student, to: pair.teacher) == 1 else {
+      return nil
+    }
+    let wordScores = agreementScores(teacher: pair.teacher, student: pair.student)
+    return assess(teacherFirst: wordScores, studentFirst: wordScores, threshold: method.threshold)
+  }
+
+  /// Throws if the phase has sent requests, and yet no instruction has scores.
+  private func requireSomeScores(in assessments: AssessmentLog, naming requests: Requests)
+    async throws
+  {
+    if assessments.judged > 0 { return }
+    let summary = await run.summary(naming: [requests])
+    if summary.ended == 0 { return }
+    if summary.quarantined == summary.ended { throw RunFailure.noUsableResults(summary) }
+    throw RunFailure.noUsableResults(
+      summary,
+      advice: "No reply of the judge contains scores. Start a new run with a larger "
+        + "`models.judge`, or with `method.scores: agreement`, which needs no judge. ")
+  }
+
+  // MARK: The judge's trial
+
+  /// Tests the judge before the first assessment, which is not in the paper: see `JudgeTrial`.
+  ///
+  /// - Returns: the configured source of scores, or the one that takes its place.
+  private func testedScoreSource(on pools: Pools) async throws -> ScoreSource {
+    let configured = inputs.settings.scores
+    guard method.checksJudge, configured != .agreement else { return configured }
+    let result = try await run.once(RunPhase.checkingJudge.name) {
+      guard pools.cache.count >= JudgeTrial.pairsRange.lowerBound else { return JudgeTrialResult() }
+      try await run.enter(.checkingJudge)
+      return JudgeTrialResult(outcome: try await runTrial(JudgeTrial(configured), on: pools))
+    }
+    return result.outcome?.used ?? configured
+  }
+
+  private func runTrial(_ trial: JudgeTrial, on pools: Pools) async throws -> JudgeTrial.Outcome? {
+    try await teacher.replaceRetractedAnswers(to: pools.cache)
+    let pairs = try JudgeTrial.pairs(
+      of: pools.cache, seed: method.seed, answer: teacher.storedAnswer)
+    var trial = trial
+    while case let questions = trial.nextQuestions(pairs: pairs.count), !questions.isEmpty {
+      let requests = Requests(.judgeTrial, for: questions, index: \.index) { [trial] question in
+        inputs.requests.judgment(
+          of: pairs[question.pair], for: question, scores: trial.scores(attempt: question.attempt))
+      }
+      // A judge that fails is an outcome of the trial, and no reason to abort the run.
+      try await run.ask(requests, toleratesFailures: true)
+      let replies = try run.store.results(of: .judgeTrial)
+      for question in questions { trial.receive(replies[question.index], to: question) }
+    }
+    if let outcome = trial.outcome {
+      let isReplaced = outcome.used != outcome.configured
+      await run.show(isReplaced ? .warning("\(outcome)") : .notice("\(outcome)"))
+    }
+    return trial.outcome
+  }
+}
+
+/// The stored decision of the judge's trial.
+struct JudgeTrialResult: Codable {
+  /// Nil if there were too few pairs to test the judge.
+  var outcome: JudgeTrial.Outcome?
+}
+
+extension JudgeTrialResult {
+  /// A run's folder is untrusted, and the report adds these numbers.
+  init(from decoder: any Decoder) throws {
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    outcome = try container.decodeIfPresent(JudgeTrial.Outcome.self, forKey: .outcome)
+    guard let check = outcome?.check else { return }
+    let counts = [check.pairs, check.agreed, check.tied, check.unread]
+    guard counts.allSatisfy((0...JudgeTrial.pairsRange.upperBound).contains) else {
+      throw DecodingError.dataCorruptedError(
+        forKey: .outcome, in: container, debugDescription: "a number of pairs is out of range")
+    }
+  }
+}

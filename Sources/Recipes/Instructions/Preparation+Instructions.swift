@@ -1,0 +1,126 @@
+import ComdCoordinatorRuntime
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import Logging
+import ComdSettings
+import ComdStore
+
+/// The user's instructions, and the records that cannot be used.
+struct ImportedPool {
+  var instructions: [Instruction]
+  /// The validation set, which no student is trained on.
+  var validation: [InstructionDraft]
+  /// The number of records in the file.
+  var records: Int
+  var skipped: SkippedRecords
+}
+
+extension Preparation {
+  /// The imported pool (eq. 4), with IDs in the order of the file.
+  func readInstructions(for models: PromptedModels) throws -> ImportedPool {
+    let file = settings.data.instructions
+    var drafts: [InstructionDraft] = []
+    var skipped = SkippedRecords(phase: "instructions")
+    // Records that are used without some of their messages; they do not count as invalid.
+    var partial = SkippedRecords(phase: "instructions-in-part")
+    let total = try reader.forEach(
+      of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
+    ) { record, images, skipped in
+      let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
+      var problems: [DataProblem.Kind] = []
+      for (turn, question) in record.questions.enumerated() {
+        let messages = (settings.turns == .split ? question.alone : question.withContext).map {
+          $0.mapImages { digests[FileName($0)] ?? images[0] }
+        }
+        if let problem = tooLong(messages, for: models) {
+          problems.append(problem)
+          continue
+        }
+        drafts.append(
+          InstructionDraft(
+            messages: messages, reference: question.reference, type: record.type,
+            lineage: .imported(record: record.name, turn: turn)))
+      }
+      func problem(_ kind: DataProblem.Kind) -> DataProblem {
+        DataProblem(file: file, record: record.number, line: record.line, kind)
+      }
+      if problems.count == record.questions.count {
+        skipped.add(problem(problems[0]))
+      } else if !problems.isEmpty {
+        partial.add(problem(.turnsTooLong(problems.count, of: record.questions.count)))
+      } else if record.hasGreeting {
+        partial.add(problem(.greeting))
+      }
+    }
+    try partial.finish(of: total, atMost: 1, in: folder, log)
+    try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
+    if let limit = settings.data.instructionsLimit, limit < drafts.count {
+      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
+      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
+      drafts = kept.map { drafts[$0] }
+    }
+    var count = settings.data.validationSize(of: drafts.count)
+    if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
+      count = min(count, limit / 5)
+    }
+    if count > drafts.count / 2, !drafts.isEmpty {
+      throw PreparationError.validationSetTooLarge(count, of: drafts.count)
+    }
+    let held = ComdDistillation.validation(count, of: drafts, seed: settings.method.seed)
+    let trainedOn = drafts.indices.filter { !held.contains($0) }
+    let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
+    if pool.isEmpty {
+      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
+    }
+    if !held.isEmpty {
+      log.notice("validation set: \(held.count) more instructions, evaluated every iteration")
+    }
+    tell(of: pool)
+    return ImportedPool(
+      instructions: pool, validation: held.sorted().map { drafts[$0] }, records: total,
+      skipped: skipped)
+  }
+
+  private func tell(of pool: [Instruction]) {
+    let shown = pool.count { !$0.images.isEmpty }
+    if shown == 0 {
+      log.warning("none of the \(pool.count) instructions has an image")
+    } else {
+      log.notice("\(pool.count) instructions, \(shown) of them with an image")
+    }
+    if settings.reading.instructionsPerImage != nil,
+      (try? store.fact(Fact.firstInstructions)) == nil
+    {
+      log.notice(
+        """
+        using the existing \(settings.data.instructions), which is about \
+        \(Set(pool.flatMap(\.images)).count) training images; delete it to generate instructions \
+        for more
+        """)
+    }
+    let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
+    if followUps > 0 {
+      log.notice(
+        """
+        \(followUps) instructions are asked with their earlier turns as context; \
+        `method.turns: split` asks them alone
+        """)
+    }
+    let references = pool.count { $0.reference != nil }
+    if settings.answers == .references {
+      log.log(
+        level: references == 0 ? .warning : .notice,
+        """
+        \(references) instructions have a reference answer to train on; the teacher answers the \
+        other \(pool.count - references)
+        """)
+    } else if references > 0 {
+      log.notice(
+        """
+        \(references) instructions have a reference answer; `method.answers: references` trains \
+        on it instead of the teacher's
+        """)
+    }
+  }
+}

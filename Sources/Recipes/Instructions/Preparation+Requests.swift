@@ -1,0 +1,111 @@
+import ComdCoordinatorRuntime
+import ComdCoordinatorCore
+import ComdDistillation
+import ComdDomain
+import Logging
+import ComdSettings
+import ComdStore
+
+extension Preparation {
+  /// With fewer requests for each iteration, a run is refused.
+  private static let perIterationMin = 4
+
+  /// Divides a limit on requests among the iterations.
+  ///
+  /// - Parameters:
+  ///   - pool: all of the user's instructions; afterwards, those of the first iteration.
+  ///   - evaluated: the items of the validation set and the evaluation sets.
+  /// - Returns: nil if there is no limit.
+  /// - Throws: `PreparationError` if the limit leaves too little for training.
+  func requestPlan(for pool: inout [Instruction], evaluated: Int) throws -> RequestPlan? {
+    guard let limit = settings.method.maxTeacherRequests else { return nil }
+    let requests = try requestsForTraining(of: limit, firstInstructions: nil, evaluated: evaluated)
+    let (first, later) = divide(requests, among: pool)
+    if first.count < pool.count {
+      log.notice(
+        """
+        max_teacher_requests does not cover all instructions: the first iteration takes \
+        \(first.count) at random
+        """)
+    } else if later.perIteration == 0, settings.method.iterations > 1 {
+      log.notice("max_teacher_requests leaves too few requests for a second iteration")
+    }
+    pool = Pools(imported: first).cache
+    return later
+  }
+
+  /// Says how the later iterations select their training data, or that `selection` has no effect.
+  func logSelection(of perIteration: Int, from candidates: Int) {
+    let isByMargin = settings.method.selection == .margin
+    if candidates > 0 {
+      let rule = isByMargin ? "by margin" : "at random; `selection: margin` lets the student choose"
+      log.notice(
+        """
+        each of the \(settings.method.iterations - 1) later iterations selects \(perIteration) \
+        more from \(candidates) candidates, \(rule)
+        """)
+    } else if isByMargin {
+      log.warning(
+        """
+        `selection: margin` has no effect: it needs several iterations, and a task with more \
+        images, or a file with more instructions, than max_teacher_requests covers
+        """)
+    }
+  }
+
+  /// The instructions of the first iteration, and the plan for the others.
+  func divide(_ requests: Int, among pool: [Instruction])
+    -> (first: [InstructionDraft], plan: RequestPlan)
+  {
+    settings.method.plan(requests, for: pool.map(InstructionDraft.init)) {
+      settings.answers == .references && $0.instruction.reference != nil
+    }
+  }
+
+  /// The part of a limit that is left for training data.
+  ///
+  /// - Parameters:
+  ///   - firstInstructions: the requests for them; nil if they are sent already, or not needed.
+  ///   - evaluated: the items of the validation set and the evaluation sets.
+  /// - Throws: `PreparationError` if that is too little.
+  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws -> Int {
+    let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
+    let first = firstInstructions ?? generated?.asked ?? 0
+    let left = limit - settings.spareTeacherRequests - first - evaluated
+    let method = settings.method
+    let least =
+      method.paysJudge
+      ? method.requestsWithJudge(first: Self.perIterationMin)
+      : Self.perIterationMin * method.iterations
+    let missing = least - left
+    if missing <= 0 { return left }
+    throw PreparationError.model(
+      path: "method.max_teacher_requests",
+      what: "\(limit) leaves too few requests for \(settings.method.iterations) iterations, after "
+        + "\(evaluated) for validation and evaluation: raise it to at least \(limit + 2 * missing)"
+        + ", or lower the number of iterations")
+  }
+
+  /// A random sample of the images, in their order, whose first instructions and answers take one
+  /// iteration's share of the limit.
+  ///
+  /// - Parameter evaluated: the items of the evaluation sets.
+  func imagesWithinLimit(_ names: [String], perImage: Int, evaluated: Int) -> [String] {
+    guard let limit = settings.method.maxTeacherRequests else { return names }
+    let left = limit - settings.spareTeacherRequests - evaluated
+    let share = left / max(1, settings.method.iterations)
+    let count = max(1, share / (2 * perImage))
+    if count >= names.count { return names }
+    log.notice(
+      "max_teacher_requests allows first instructions for \(count) of \(names.count) images")
+    var random = SeededRandom(seed: settings.method.seed, "images within the limit")
+    return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
+  }
+}
+
+extension [LoadedEvaluationSet] {
+  /// The requests that the teacher gets for these sets.
+  var teacherRequests: Int {
+    map { $0.asked.items.count + ($0.likelihood?.items.count ?? 0) }.reduce(0, +)
+  }
+}

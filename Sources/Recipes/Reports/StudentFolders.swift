@@ -1,0 +1,80 @@
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdStore
+import Foundation
+import Logging
+
+/// Writes the best student of a finished run, or the last, to `student`, and every other to its
+/// iteration's folder. That of the best is a link.
+struct StudentFolders {
+  private let inputs: RunInputs
+  private let keepsEdits: Bool
+
+  private var store: RunStore { inputs.store }
+  private var folder: RunFolder { inputs.preparation.folder }
+
+  /// - Parameter keepsEdits: the run had finished before, so the user may have edited its students.
+  init(_ inputs: RunInputs, keepsEdits: Bool) {
+    self.inputs = inputs
+    self.keepsEdits = keepsEdits
+  }
+
+  /// - Parameter files: further files for `student`, by name.
+  /// - Throws: `BlobError.taken` if a target folder of a first save contains the user's files.
+  func save(adding files: [String: [UInt8]]) throws {
+    let best = try store.savedStudent(validation: inputs.validationIndex)
+    let template = try store.chatTemplate().map { ["chat_template.jinja": Array($0.utf8)] } ?? [:]
+    for export in try store.trainings().compactMap(\.export) {
+      let manifest = try store.adding(template, to: store.manifest(of: export.model))
+      let place = folder.student(iteration: export.training.iteration)
+      guard export == best else {
+        try save(manifest, at: place)
+        continue
+      }
+      try save(store.adding(files, to: manifest), at: folder.student)
+      try makeFolder(folder.path + "/students")
+      if symlink("../student", place) != 0, errno != EEXIST { try save(manifest, at: place) }
+    }
+  }
+
+  private func save(_ manifest: ModelManifest, at place: String) throws {
+    do {
+      try store.blobs.materialize(manifest, at: place)
+    } catch {
+      guard keepsEdits, case BlobError.taken(let path) = error else { throw error }
+      inputs.log.warning(
+        "\(path) has been changed and is kept; to restore it, move it away and rerun the command")
+    }
+  }
+}
+
+extension RunStore {
+  /// The list of a stored model's files.
+  func manifest(of model: Digest) throws -> ModelManifest {
+    try ModelManifest(parsing: blobs.read(model))
+  }
+
+  /// Stores files, and returns the manifest of a model that has them too.
+  ///
+  /// - Parameter files: their contents, by name. They replace files of the same name.
+  func adding(_ files: [String: [UInt8]], to manifest: ModelManifest) throws -> ModelManifest {
+    let added = try files.map { name, bytes in
+      ModelManifest.File(path: name, size: Int64(bytes.count), sha256: try blobs.put(bytes))
+    }
+    return try ModelManifest(files: manifest.files.filter { files[$0.path] == nil } + added)
+  }
+
+  /// The student that a run saves: the best iteration's, or else the last.
+  ///
+  /// - Parameter validation: the index of the evaluation set that selects the best iteration.
+  func savedStudent(validation: Int) throws -> TrainingExport? {
+    let students = try trainings().compactMap(\.export)
+    guard let best = try evaluations().bestIteration(on: validation) else { return students.last }
+    return students.last { $0.training.iteration <= best }
+  }
+
+  /// The chat template that the student was fine-tuned with; nil with an external trainer.
+  package func chatTemplate() throws -> String? { try fact(Fact.chatTemplate) }
+}

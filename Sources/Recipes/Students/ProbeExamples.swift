@@ -1,0 +1,81 @@
+import ComdDomain
+import ComdProbing
+import ComdSchemas
+import ComdStore
+import ComdTasks
+
+/// A classifier's training images with their classes. They are shuffled, so that each prefix is a
+/// random sample.
+struct ProbeExamples {
+  private struct Example {
+    var image: Digest
+    var name: String
+    /// The answer's class for each head.
+    var classes: [Int]
+    /// The teacher's probability of each choice; empty if they are unknown.
+    var probabilities: [Float]
+  }
+
+  /// The targets for fine-tuning are smoothed by this much, because some answers are wrong.
+  private static let labelSmoothing: Float = 0.1
+
+  /// The number of classes of each head.
+  private let headSizes: [Int]
+  private var examples: [Example]
+
+  /// Leaves out the answers that are no combination of classes. The order depends only on the
+  /// images and the seed.
+  init(_ answered: [TaskExample], heads: ClassHeads, seed: UInt64) {
+    var random = SeededRandom(seed: seed, "probing")
+    let shuffled = random.shuffled(answered.sorted { $0.image.digest < $1.image.digest })
+    headSizes = heads.sizes
+    examples = shuffled.compactMap { example in
+      guard let classes = heads.classes(of: example.answer) else { return nil }
+      return Example(
+        image: example.image.digest, name: example.image.name, classes: classes,
+        probabilities: example.probabilities)
+    }
+  }
+
+  var count: Int { examples.count }
+  var images: [Digest] { examples.map(\.image) }
+  var names: [String] { examples.map(\.name) }
+
+  var targets: ProbeTargets {
+    ProbeTargets(
+      sizes: headSizes, classes: examples.map(\.classes),
+      probabilities: examples.map(\.probabilities))
+  }
+
+  /// The samples on which workers may fine-tune the encoder.
+  var fineTuningSamples: [TrainingSample] {
+    examples.map { example in
+      var sample = TrainingSample([SamplePart(.image(example.image), trained: true)])
+      sample.classProbabilities = zip(headSizes, example.classes).flatMap(Self.smoothedOneHot)
+      return sample
+    }
+  }
+
+  /// A random sample of at most this many examples.
+  func prefix(_ count: Int) -> ProbeExamples {
+    var sample = self
+    sample.examples = Array(examples.prefix(count))
+    return sample
+  }
+
+  mutating func remove(_ images: Set<Digest>) {
+    examples.removeAll { images.contains($0.image) }
+  }
+
+  private static func smoothedOneHot(size: Int, correct: Int) -> [Float] {
+    let spread = labelSmoothing / Float(size)
+    return (0..<size).map { min(1, spread + ($0 == correct ? 1 - labelSmoothing : 0)) }
+  }
+}
+
+extension FeatureExtractor {
+  /// - Returns: (examples, features).
+  func features(of examples: ProbeExamples) throws -> [[Float]] {
+    try features(of: examples.images).map(\.values)
+  }
+}

@@ -1,0 +1,86 @@
+import ComdDistillation
+import ComdDomain
+import ComdFormats
+import ComdProbing
+import ComdSchemas
+import ComdSettings
+import ComdTasks
+import ComdTransformer
+
+// Active learning: heads are fitted to the answers so far, and choose the teacher's next images.
+extension Probing {
+  /// The shortlist has this many candidates for each image that is selected from it.
+  private static let shortlistFactor = 4
+  /// The features of this many candidates are in memory at a time.
+  private static let chunkSize = 500
+
+  /// See `ActiveLearner.select`.
+  func select(
+    from unused: [TaskSplit.Item], with encoder: Int, batchSize: (StudentUncertainty) throws -> Int
+  ) async throws -> [TaskSplit.Item] {
+    if unused.isEmpty { return [] }
+    let images = examples.images + unused.map(\.digest) + task.validation.images
+    try await computeFeatures(of: images, with: encoder)
+    let candidates = unused.filter { features.isReadable($0.digest) }
+    if candidates.isEmpty { return [] }
+
+    // These heads read all levels, because the depth is only chosen for the final classifier.
+    let extractor = try features.extractor(encoder)
+    let exampleFeatures = try extractor.features(of: examples)
+    let sample = examples.prefix(EncoderSearch.imagesMax)
+    let probe = LinearProbe(
+      Array(exampleFeatures.prefix(sample.count)), columns: 0..<extractor.config.featureCount,
+      sample.targets, on: compute)
+    let linear = fitHeads(probe, on: exampleFeatures)
+    let doubts = try uncertainties(of: linear, noise: probe.noise, about: candidates, extractor)
+
+    let noiseOfAnyHead = 1 - probe.noise.reduce(1) { $0 * (1 - $1) }
+    let count = try batchSize(
+      StudentUncertainty(
+        errors: doubts.map(\.error), noise: noiseOfAnyHead, examples: examples.count))
+    if count == 0 { return [] }
+    return try pick(count, of: candidates, doubts: doubts, extractor)
+  }
+
+  /// - Parameter noise: for each head, the estimated fraction of the answers that are random.
+  private func uncertainties(
+    of linear: LinearHeads, noise: [Double], about candidates: [TaskSplit.Item],
+    _ extractor: FeatureExtractor
+  ) throws -> [Uncertainty] {
+    var doubts: [Uncertainty] = []
+    for start in stride(from: 0, to: candidates.count, by: Self.chunkSize) {
+      try Task.checkCancellation()
+      let images = candidates[start...].prefix(Self.chunkSize).map(\.digest)
+      doubts += try extractor.features(of: images).map { vector in
+        Uncertainty(linear.logprobs(vector.values, on: compute), noise: noise)
+      }
+    }
+    return doubts
+  }
+
+  /// Applies the run's selection rule. The images with the smallest margins often resemble each
+  /// other, so margin sampling takes a shortlist of them, and then a diverse part of that.
+  ///
+  /// - Parameter doubts: one for each candidate.
+  private func pick(
+    _ count: Int, of candidates: [TaskSplit.Item], doubts: [Uncertainty],
+    _ extractor: FeatureExtractor
+  ) throws -> [TaskSplit.Item] {
+    let rule = task.settings.method.selection
+    let seed = Seeds(run: task.settings.method.seed).selection(iteration: iteration)
+    let margins = Dictionary(
+      uniqueKeysWithValues: doubts.indices.map { ($0, Float(doubts[$0].margin)) })
+    let shortlistSize = min(Self.shortlistFactor * count, EncoderSearch.imagesMax)
+    guard rule == .margin, shortlistSize > count else {
+      return rule.select(count, margins: margins, seed: seed).map { candidates[$0] }
+    }
+
+    let shortlist = rule.select(shortlistSize, margins: margins, seed: seed)
+    let vectors = try extractor.features(of: shortlist.map { candidates[$0].digest })
+    let diverse = diverseSample(
+      count, margins: shortlist.map { doubts[$0].margin }, features: vectors.map(\.values),
+      on: compute)
+    let selected = diverse.map { shortlist[$0] }.sorted()
+    return selected.map { candidates[$0] }
+  }
+}

@@ -1,0 +1,195 @@
+import ComdDistillation
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDomain
+import ComdExecutors
+import ComdFormats
+import ComdInference
+import ComdKernels
+import ComdProbing
+import ComdSchemas
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
+import ComdWireFormat
+import Logging
+
+/// Fits a classifier on one iteration's examples: linear heads on the features of a frozen encoder.
+///
+/// An encoder has a few **feature layers**, whose pooled outputs are concatenated into an image's
+/// features. A **level** is an index into these layers. The heads read a range of levels, and the
+/// encoder is cut off after the last of them, which gives its **depth**. A **probe** has the heads'
+/// hyperparameters for one such range, and a **trial** is a probe's cross-validated agreement.
+///
+/// `Probing+Search.swift` compares encoders and depths, and `Probing+Selection.swift` selects the
+/// teacher's next images.
+final class Probing {
+  let iteration: Int
+  let heads: ClassHeads
+  let task: PlannedTask
+  let features: FeatureStore
+  let compute: Compute
+  /// Only `computeFeatures` changes them, by removing those whose image is unreadable.
+  private(set) var examples: ProbeExamples
+  /// Selecting images and fitting the classifier may both need the search, which is slow.
+  private var latestSearch: EncoderChoice?
+
+  var log: Logger { task.inputs.log }
+
+  /// - Throws: `PreparationError.model` if there are too few examples.
+  init(
+    _ answered: [TaskExample], iteration: Int, heads: ClassHeads,
+    encoders: [ClassifierSettings.Encoder], _ task: PlannedTask, _ run: RunContext
+  ) throws {
+    self.iteration = iteration
+    self.heads = heads
+    self.task = task
+    features = FeatureStore(encoders, reusesStoredExtractors: iteration > 1, task, run)
+    compute = try Compute(threads: defaultThreads())
+    examples = ProbeExamples(answered, heads: heads, seed: task.settings.method.seed)
+    warnOfInexpressibleAnswers(in: answered)
+    try requireEnoughExamples()
+  }
+
+  /// Fits the heads on all examples, and stores the classifier.
+  ///
+  /// - Parameter encoder: the index of an encoder that is already chosen; nil searches for one.
+  func fitClassifier(keeping encoder: Int?) async throws -> FittedClassifier {
+    let choice = try await chooseEncoderAndDepth(keeping: encoder)
+    let extractor = try features.extractor(choice.trial.encoder)
+    let config = extractor.config.keeping(choice.trial.levels)
+
+    let exampleFeatures = try extractor.features(of: examples)
+    let linear = fitHeads(choice.probe, on: exampleFeatures)
+    let model = try publishClassifier(config, from: extractor, with: linear)
+    try answerValidationSet(as: model, with: linear, reading: choice.probe.columns, of: extractor)
+
+    let gap = findGap(of: choice.probe, on: exampleFeatures)
+    let outcome = try ProbingOutcome(of: choice, model: model, gap: gap, features)
+    try task.store.setValue(ProbingOutcome.fact(iteration: iteration), outcome)
+    log.notice("the student is \(extractor.name(with: config))")
+
+    let dataset = try task.store.blobs.put(encode(examples.fineTuningSamples))
+    return FittedClassifier(model: model, dataset: dataset, samples: examples.count)
+  }
+
+  // MARK: Choosing the encoder
+
+  /// The result of `searchEncoders` for the present examples.
+  func bestEncoder() async throws -> EncoderChoice {
+    if let latestSearch, isCurrent(latestSearch) { return latestSearch }
+    let choice = try await searchEncoders()
+    latestSearch = choice
+    return choice
+  }
+
+  /// Afterwards, the ledger has the chosen encoder's features of all examples and validation
+  /// images.
+  private func chooseEncoderAndDepth(keeping encoder: Int?) async throws -> EncoderChoice {
+    if let encoder {
+      try await computeFeatures(of: examples.images + task.validation.images, with: encoder)
+      return try searchDepths(of: encoder)
+    }
+    while true {
+      let choice = try await bestEncoder()
+      let images = examples.images + task.validation.images
+      try await computeFeatures(of: images, with: choice.trial.encoder)
+      if isCurrent(choice) { return choice }
+    }
+  }
+
+  /// Whether no example has been removed since the choice was made.
+  private func isCurrent(_ choice: EncoderChoice) -> Bool { choice.exampleCount == examples.count }
+
+  /// Has the workers compute features, and removes the examples for which that fails.
+  ///
+  /// - Throws: `PreparationError.model` if too few examples are left.
+  func computeFeatures(of images: [Digest], with encoder: Int) async throws {
+    try await features.compute(of: images, with: encoder)
+    examples.remove(features.unreadable)
+    try requireEnoughExamples()
+  }
+
+  // MARK: Fitting
+
+  /// Fits the heads on all examples, with a probe's hyperparameters.
+  ///
+  /// - Parameter exampleFeatures: (examples, features).
+  func fitHeads(_ probe: LinearProbe, on exampleFeatures: [[Float]]) -> LinearHeads {
+    let fitted = probe.fit(exampleFeatures, examples.targets, on: compute)
+    return LinearHeads(sizes: heads.sizes, weight: fitted.weight, bias: fitted.bias)
+  }
+
+  /// - Parameter encoder: the extractor's config, with only the levels that the heads read.
+  /// - Returns: the digest of the classifier's manifest.
+  private func publishClassifier(
+    _ encoder: ClassifierConfig, from extractor: FeatureExtractor, with linear: LinearHeads
+  ) throws -> Digest {
+    var config = encoder
+    config.headSizes = heads.sizes
+    config.labels = heads.labels
+    return try task.inputs.preparation.publish(pinned: nil) { folder in
+      let classifier = try Model.classifier(
+        config, from: extractor.source, heads: linear, pixelMapping: task.options.pixelMapping)
+      try classifier.save(folder: folder, precision: .f16)
+    }
+  }
+
+  /// Stores the answers that a worker would give, so that none has to load the classifier for its
+  /// evaluation.
+  private func answerValidationSet(
+    as model: Digest, with linear: LinearHeads, reading columns: Range<Int>,
+    of extractor: FeatureExtractor
+  ) throws {
+    let images = task.validation.images.filter(features.isReadable)
+    let form = task.classifierPrompt.form
+    let replies = try extractor.features(of: images).map { vector in
+      try linear.result(for: Array(vector.values[columns]), in: form, on: compute)
+    }
+    try task.keep(replies, about: images, of: model)
+  }
+
+  // MARK: Checks
+
+  /// Whether the heads do clearly worse on folders, or else on series of files, that they have not
+  /// seen. With another grouping than `auto`, the user has already said how images are related.
+  private func findGap(of probe: LinearProbe, on exampleFeatures: [[Float]]) -> AgreementGap? {
+    guard task.options.grouping == .auto else { return nil }
+    let sample = examples.prefix(BlockedValidation.imagesMax)
+    let validation = BlockedValidation(
+      probe, Array(exampleFeatures.prefix(sample.count)), sample.targets, on: compute)
+    let folders = sample.names.map { folder(ofImage: $0) }
+    return AgreementGap(.folder, agreements: validation.acrossFolders(folders))
+      ?? AgreementGap(.series, agreements: validation.acrossSeries(sample.names))
+  }
+
+  /// Leave-one-out cross-validation needs two examples.
+  private func requireEnoughExamples() throws {
+    guard examples.count < 2 else { return }
+    throw PreparationError.model(
+      path: task.settings.data.images, what: "too few images have a valid answer to learn from")
+  }
+
+  private func warnOfInexpressibleAnswers(in answered: [TaskExample]) {
+    let inexpressible = answered.filter { !canExpress($0.answer) }
+    guard let first = inexpressible.first else { return }
+    log.warning(
+      """
+      a classifier cannot give \(inexpressible.count) of the training answers, such as \
+      \(first.answer.prefix(100)); if arrays may repeat a value, name a VLM as --student
+      """)
+  }
+
+  /// Whether heads that are sure of an answer's classes give that answer. Some documents of a
+  /// schema are no combination of classes, such as an array that repeats a value.
+  private func canExpress(_ answer: String) -> Bool {
+    guard let classes = heads.classes(of: answer) else { return false }
+    // This is a probability of about 0.01 %.
+    let negligibleLogprob: Float = -9
+    let logprobs = zip(heads.sizes, classes).map { size, correct in
+      (0..<size).map { $0 == correct ? 0 : negligibleLogprob }
+    }
+    return task.definition.agree(heads.answer(logprobs).text, answer)
+  }
+}

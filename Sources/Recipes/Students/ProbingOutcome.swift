@@ -1,0 +1,90 @@
+import ComdTransformer
+import ComdDomain
+import ComdFormats
+import ComdProbing
+import ComdTasks
+
+/// A classifier with a frozen encoder, and the samples on which that encoder may be fine-tuned. It
+/// is the decision of the phase `probing`.
+struct FittedClassifier: Codable {
+  var model: Digest
+  /// The digest of the blob with the encoded samples.
+  var dataset: Digest
+  var samples: Int
+}
+
+extension FittedClassifier {
+  private static let samplesRange = 1...1_000_000_000
+
+  /// A run's folder is untrusted, and the number of training steps is computed from `samples`.
+  init(from decoder: any Decoder) throws {
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    model = try container.decode(Digest.self, forKey: .model)
+    dataset = try container.decode(Digest.self, forKey: .dataset)
+    samples = try container.decode(Int.self, forKey: .samples)
+    guard Self.samplesRange.contains(samples) else {
+      throw DecodingError.dataCorruptedError(
+        forKey: .samples, in: container, debugDescription: "the number of samples is out of range")
+    }
+  }
+}
+
+/// What an iteration's probing leaves for the verdict and the student's card.
+struct ProbingOutcome: Codable {
+  var report: ClassifierReport
+  /// The chosen encoder's name in the settings, the side of its input in pixels, and its depth.
+  var encoder: String
+  var side: Int
+  var layers: Int
+  /// The classifier before any fine-tuning.
+  var model: Digest
+  var features: StoredFeatures
+  var peakBytes: Int?
+  var costs: FeatureCosts
+  /// Nil unless cross-validation has found one.
+  var gap: AgreementGap?
+
+  static func fact(iteration: Int) -> String { "probing_\(iteration)" }
+
+  init(of choice: EncoderChoice, model: Digest, gap: AgreementGap?, _ store: FeatureStore) throws {
+    let costs = try store.costs()
+    func describe(_ trial: EncoderSearch.Trial) throws -> ClassifierReport.Trial {
+      let extractor = try store.extractor(trial.encoder)
+      return ClassifierReport.Trial(trial, of: extractor, cost: costs[extractor.model])
+    }
+    // The report has one trial for each depth. At the chosen depth, that is the chosen trial, even
+    // if other levels have a slightly higher agreement.
+    let chosen = try describe(choice.trial)
+    let trials = try choice.comparedTrials.bestOfEachDepth.map(describe).map { trial in
+      trial.student == chosen.student ? chosen : trial
+    }
+    report = ClassifierReport(trials: trials, chosen: chosen)
+
+    let extractor = try store.extractor(choice.trial.encoder)
+    let config = extractor.config.keeping(choice.trial.levels)
+    encoder = extractor.modelName
+    side = config.encoder.imageSize
+    layers = config.encoder.layerCount
+    features = StoredFeatures(
+      extractor: extractor.model, count: extractor.config.featureCount,
+      offset: choice.probe.columns.lowerBound)
+    peakBytes = costs[extractor.model].peakBytes
+    self.model = model
+    self.costs = costs
+    self.gap = gap
+  }
+}
+
+extension ClassifierReport.Trial {
+  /// - Parameter cost: the extractor's, which runs at its full depth.
+  fileprivate init(_ trial: EncoderSearch.Trial, of extractor: FeatureExtractor, cost: WorkCost) {
+    // Decoding an image takes the same time at every depth, and the layers in proportion.
+    let fractionOfLayers = trial.operations / extractor.config.forwardOperations
+    let seconds = cost.imageSeconds + fractionOfLayers * (cost.towerSeconds - cost.imageSeconds)
+    let isMeasured = seconds > 1e-6
+    self.init(
+      student: extractor.name(with: extractor.config.keeping(trial.levels)),
+      agreement: trial.agreement, images: trial.credits.count, gigaflops: trial.operations / 1e9,
+      imagesPerSecond: isMeasured ? Double(cost.images) / seconds : nil)
+  }
+}

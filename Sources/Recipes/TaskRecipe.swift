@@ -1,0 +1,111 @@
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import ComdTasks
+
+/// Distills a task: the teacher answers one prompt about a sample of the images, and a student of
+/// any kind is trained on the answers. There is no judge and no augmentor.
+///
+/// With several iterations, each student selects the images that the teacher answers next.
+func distillTask(_ run: RunContext, _ task: PlannedTask, kind: any StudentKind) async throws
+  -> Completion
+{
+  let teacher = TaskTeacher(run, task)
+  let evaluator = Evaluator(run, task.inputs, validation: task.validationSet(for: kind))
+
+  // The teacher answers the validation set first, so that a useless one is not paid for the rest.
+  var student = try await kind.initialStudent(run)
+  try await evaluator.evaluate(student, after: 0)
+
+  for iteration in 1...task.iterations {
+    let answered = try await teacher.answerTrainingImages(iteration: iteration)
+    let trained = try await kind.train(student, on: answered, run)
+    student = trained
+    try await evaluator.evaluate(trained, after: iteration)
+
+    if iteration == task.iterations { break }
+    if try evaluator.hasPlateaued(after: iteration) { return .noGain(inIteration: iteration) }
+    let selected = try await task.selectImages(for: trained, of: kind, after: iteration, run)
+    if selected.isEmpty { return .exhausted(afterIteration: iteration) }
+    try task.addTrainingImages(selected, after: iteration, run)
+  }
+  return .allIterations
+}
+
+/// Distills a task by active learning, for a student that is refitted in seconds. It selects images
+/// until it has enough answers, and is only then trained in full and evaluated, once.
+///
+/// - Parameter batchSize: how many images the teacher answers after an iteration; 0 ends the loop.
+/// - Source: uncertainty sampling, Lewis & Gale 1994.
+func distillTaskActively(
+  _ run: RunContext, _ task: PlannedTask, learner: any ActiveLearner,
+  batchSize: (StudentUncertainty, _ iteration: Int) throws -> Int
+) async throws -> Completion {
+  let teacher = TaskTeacher(run, task)
+  let evaluator = Evaluator(run, task.inputs, validation: task.validationSet(for: learner))
+
+  let initial = try await learner.initialStudent(run)
+  try await evaluator.evaluate(initial, after: 0)
+
+  var iteration = 1
+  var answered = try await teacher.answerTrainingImages(iteration: iteration)
+  while iteration < task.iterations {
+    // The batch size may depend on the remaining budget, so a resumed run must not compute it
+    // again.
+    let selected = try await run.once("selection \(iteration)") {
+      let candidates = try task.unusedCandidates(after: iteration)
+      return try await learner.select(from: candidates, given: answered, run) {
+        try batchSize($0, iteration)
+      }
+    }
+    if selected.isEmpty { break }
+    try task.addTrainingImages(selected, after: iteration, run)
+    iteration += 1
+    answered = try await teacher.answerTrainingImages(iteration: iteration)
+  }
+
+  let student = try await learner.train(initial, on: answered, run)
+  try await evaluator.evaluate(student, after: iteration)
+  return iteration == task.iterations ? .allIterations : .enoughAnswers(afterIteration: iteration)
+}
+
+/// The recipe of `comd run --prompt`, and of the run that trains a student for `comd label`.
+struct TaskRecipe: Recipe {
+  let task: TaskSettings
+  let settings: RunSettings
+  /// The one place where the kind of student is chosen.
+  var makeKind: @Sendable (PlannedTask) throws -> any StudentKind = { task in
+    if let classifier = ClassifierKind(task) { return classifier }
+    return VLMKind(task)
+  }
+
+  func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
+    let planned = try await planTask(task, run, inputs)
+    let kind = try makeKind(planned)
+    guard settings.selectsBeforeTraining, let learner = kind as? any ActiveLearner else {
+      return try await distillTask(run, planned, kind: kind)
+    }
+    switch task.goal {
+    case .student:
+      let imagesPerIteration = planned.plan.split.perIteration ?? 0
+      return try await distillTaskActively(run, planned, learner: learner) { _, _ in
+        imagesPerIteration
+      }
+    case .labeling(let agreement):
+      // Answers are bought for as long as they save more requests when the folder is certified.
+      let forecast = LabelingForecast(planned, agreement: agreement)
+      return try await distillTaskActively(
+        run, planned, learner: learner, batchSize: forecast.batchSize)
+    }
+  }
+}
+
+extension RunSettings {
+  /// Whether a task's run is planned for `distillTaskActively`.
+  var selectsBeforeTraining: Bool {
+    guard classifier != nil, method.iterations > 1 else { return false }
+    return method.selection == .margin || isLabeling
+  }
+}

@@ -1,0 +1,64 @@
+import ComdCoordinatorRuntime
+import ComdSettings
+import ComdStore
+import ComdTasks
+import Foundation
+import Logging
+
+/// Decides how many more training images `comd label` pays for: see `LabelingPlan`.
+struct LabelingForecast {
+  private static let hasWarnedFact = "warned_of_cost"
+  /// The first forecasts are high even where the student learns well.
+  private static let firstTrustedIteration = 4
+
+  private let task: PlannedTask
+  private let agreement: Double
+
+  /// - Parameter agreement: the agreement at which the whole folder is to be labeled.
+  init(_ task: PlannedTask, agreement: Double) {
+    self.task = task
+    self.agreement = agreement
+  }
+
+  /// The number of images that the teacher answers after an iteration. It also logs the forecast of
+  /// all requests, and warns if labeling will save little.
+  func batchSize(_ uncertainty: StudentUncertainty, iteration: Int) throws -> Int {
+    let split = try task.store.split(of: task.plan, upTo: iteration)
+    let known = split.evaluation.count + split.training.count
+    let paid = split.evaluation.count + split.training.count { $0.label == nil }
+    let outlook = try Budget(task.settings, store: task.store).outlook()
+    let leftByCount = task.options.maxTeacherRequests - paid
+    let (count, forecast) = LabelingPlan.next(
+      errors: uncertainty.errors, unanswered: max(0, split.images - known), images: split.images,
+      agreement: agreement, trained: uncertainty.examples,
+      left: min(outlook.answers ?? leftByCount, leftByCount))
+
+    let total = known + forecast
+    let cost = outlook.cost.map { String(format: ", which cost %.2f", $0 * Double(total)) } ?? ""
+    task.inputs.log.notice(
+      """
+      forecast after \(known) answers: \(total) in all for \(split.images) images\(cost); fewer if \
+      the student improves
+      """)
+    let savesLessThanQuarter = 4 * total > 3 * split.images
+    if iteration >= Self.firstTrustedIteration, savesLessThanQuarter {
+      try warnOnce(noise: uncertainty.noise)
+    }
+    return count
+  }
+
+  private func warnOnce(noise: Double) throws {
+    guard try task.store.fact(Self.hasWarnedFact) == nil else { return }
+    try task.store.setFact(Self.hasWarnedFact, "true")
+    let cause =
+      noise > 1 - agreement
+      ? "about \(Int(100 * noise)) % of the teacher's answers look random: it contradicts itself, "
+        + "or sees something that the student cannot"
+      : "the student is still unsure of most images"
+    task.inputs.log.warning(
+      """
+      little will be saved, because \(cause). Lower --agreement, or improve the prompt; \
+      `comd review` shows the disagreements
+      """)
+  }
+}

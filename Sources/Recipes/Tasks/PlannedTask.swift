@@ -1,0 +1,154 @@
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import ComdTasks
+
+/// A task whose images are divided into a validation set, training images and candidates.
+struct PlannedTask: Sendable {
+  let options: TaskSettings
+  let plan: TaskPlan
+  let inputs: RunInputs
+  let validation: TaskValidation
+
+  init(_ options: TaskSettings, plan: TaskPlan, inputs: RunInputs) {
+    self.options = options
+    self.plan = plan
+    self.inputs = inputs
+    validation = plan.validation(of: options.definition)
+  }
+
+  var definition: ImageTask { options.definition }
+  var settings: RunSettings { inputs.settings }
+  var store: RunStore { inputs.store }
+  var iterations: Int { max(1, settings.method.iterations) }
+  /// The precision in which the student answers, which may be too low to train in.
+  var studentPrecision: Precision { options.studentPrecision ?? settings.models.student.precision }
+  /// The prompt of a student that reads no text.
+  var classifierPrompt: TaskPrompt { definition.prompt(in: nil, studentPrecision) }
+
+  // MARK: Validation
+
+  /// The teacher's replies about `validation.images`, by index.
+  func teacherValidationReplies() throws -> [Int: GenerationResult] {
+    try store.results(of: .evaluation(.teacher, set: inputs.validationIndex, iteration: 0))
+  }
+
+  /// Without its image every question of a task is the same, so there is no blind student.
+  func validationSet(for kind: any StudentKind) -> ValidationSet {
+    let images = validation.images
+    let teacherPrompt = options.teacherPrompt(in: settings)
+    let untrainedPrompt = kind.prompt(isTrained: false)
+    let trainedPrompt = kind.prompt(isTrained: true)
+    return ValidationSet(
+      count: images.count, studentSubjects: [.student],
+      request: { item, subject, model, iteration in
+        let studentPrompt = iteration > 0 ? trainedPrompt : untrainedPrompt
+        let prompt = subject == .teacher ? teacherPrompt : studentPrompt
+        return prompt.request(about: images[item], to: model)
+      },
+      score: { [validation] replies, subject, iteration, teacher in
+        if subject == .teacher { return try validation.score(teacher: teacher) }
+        let answers = validation.answers(in: replies, isZeroShot: iteration == 0)
+        return validation.score(student: answers, teacher: teacher)
+      })
+  }
+
+  /// Stores replies that this process has computed for a student that reads no text. Requests about
+  /// these images then need no worker.
+  func keep(_ replies: [GenerationResult], about images: [Digest], of student: Digest) throws {
+    let prompt = classifierPrompt
+    let addresses = images.map { Digest(of: prompt.request(about: $0, to: student)) }
+    try store.ledger.keep(derived: Array(zip(addresses, replies)))
+  }
+
+  /// Makes a student that this process has fitted the result of an iteration. The coordinator
+  /// records it as a training run without steps.
+  func adopt(_ student: Digest, iteration: Int, _ run: RunContext) async throws -> Digest {
+    let id = TrainingID(iteration: iteration)
+    // Early stopping would add a validation step to each epoch, even without samples.
+    var arguments = settings.finetune
+    arguments.stopsEarly = false
+    return try await run.phase(.fineTuning(iteration)) {
+      try await run.train(id) { try inputs.plan(id, of: student, on: [], arguments) }
+    }
+  }
+
+  // MARK: Selection
+
+  /// The candidates that no iteration up to this one trains on.
+  func unusedCandidates(after iteration: Int) throws -> [TaskSplit.Item] {
+    try store.split(of: plan, upTo: iteration).candidates ?? []
+  }
+
+  /// Records the images that the next iteration adds.
+  func addTrainingImages(_ images: [TaskSplit.Item], after iteration: Int, _ run: RunContext) throws
+  {
+    let earlier = try store.trainingImages(upTo: iteration).count
+    try run.record([.trainingImages(images.numbered(after: earlier, iteration: iteration + 1))])
+  }
+
+  /// Selects the next training images by a trained student's answers: see `SelectionRule`.
+  ///
+  /// - Returns: none if no candidate is left.
+  func selectImages(
+    for student: Digest, of kind: any StudentKind, after iteration: Int, _ run: RunContext
+  ) async throws -> [TaskSplit.Item] {
+    guard let count = plan.split.perIteration, plan.split.candidates?.isEmpty == false else {
+      return []
+    }
+    return try await run.phase(.selecting(iteration)) {
+      let candidates = settings.method.candidates(
+        among: try unusedCandidates(after: iteration), toSelect: count, iteration: iteration)
+      let prompt = kind.prompt(isTrained: true)
+      return try await run.select(
+        count, from: candidates, by: settings.method, iteration: iteration, record: { $0.name },
+        request: { prompt.request(about: $0.digest, to: student) })
+    }
+  }
+}
+
+/// Divides the images of a new run, or takes the division that a resumed run has stored.
+func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) async throws
+  -> PlannedTask
+{
+  let planner = TaskPlanner(options, inputs.preparation)
+  let plan: TaskPlan
+  if try run.store.hasFixedInputs() {
+    plan = try run.store.requiredTaskPlan()
+    try inputs.checkResumedFiles { planner.hashImages(of: plan) }
+    try await inputs.begin(showing: nil)
+  } else {
+    plan = try planner.plan(for: inputs.models.prompted)
+    if options.goal == .student {
+      inputs.preparation.logSelection(
+        of: plan.split.perIteration ?? 0, from: plan.split.candidates?.count ?? 0)
+    }
+    try await inputs.begin(showing: plan.split.training.first?.digest)
+    try run.store.setFact(RunStore.taskPromptFact, options.definition.prompt)
+    try run.store.fixInputs([.trainingImages(plan.split.training.numbered(after: 0, iteration: 1))])
+  }
+
+  let settings = inputs.settings
+  run.progress.update { figures in
+    figures.iterations = settings.method.iterations
+    // An active learner decides only as it goes how many iterations it takes.
+    if settings.selectsBeforeTraining { return }
+    figures.phases = settings.method.expectedPhases { iteration in
+      let probing: [RunPhase] = settings.classifier == nil ? [] : [.probing(iteration)]
+      return [.answering(iteration)] + probing + [.fineTuning(iteration), .evaluating(iteration)]
+    } between: {
+      .selecting($0)
+    }
+  }
+  return PlannedTask(options, plan: plan, inputs: inputs)
+}
+
+extension TaskSettings {
+  func teacherPrompt(in settings: RunSettings) -> TaskPrompt {
+    let teacher = settings.roles.teacher
+    return definition.prompt(in: teacher.template, teacher.precision)
+  }
+}

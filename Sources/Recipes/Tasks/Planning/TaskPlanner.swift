@@ -1,0 +1,173 @@
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDatasets
+import ComdDistillation
+import ComdDomain
+import ComdFormats
+import ComdPromptEncoding
+import ComdSettings
+import ComdStore
+import ComdTasks
+import Logging
+
+/// Divides a folder's images into a validation set, training images and candidates, within the
+/// limit on requests. `drawSplit` decides; this reads the files and the earlier runs for it.
+final class TaskPlanner {
+  let task: TaskSettings
+  let preparation: Preparation
+  /// The files of the folder that are not used, once it is planned.
+  private(set) var skipped = SkippedRecords(phase: Preparation.imageFolderTitle)
+
+  var settings: RunSettings { preparation.settings }
+  var store: RunStore { preparation.store }
+  var log: Logger { preparation.log }
+  /// Labeled images may also be beside their labels.
+  var imageFolder: ImageFolder {
+    ImageFolder(
+      settings.data.images, roots: settings.reading.imageRoots + task.labels.map(labelFolder))
+  }
+
+  init(_ task: TaskSettings, _ preparation: Preparation) {
+    self.task = task
+    self.preparation = preparation
+  }
+
+  /// Makes and stores the plan, unless the run has already started with one.
+  ///
+  /// - Throws: `PreparationError` if the images are too few, or a model cannot read the prompt.
+  func plan(for models: PromptedModels) throws -> TaskPlan {
+    for (model, _) in models { try model.requireVision() }
+    let plan: TaskPlan
+    if try store.hasFixedInputs() {
+      plan = try store.requiredTaskPlan()
+      hashImages(of: plan)
+    } else {
+      plan = try makePlan()
+      try store.setLargeValue(TaskPlan.fact, plan)
+    }
+    try preparation.fileDigests.save()
+    let prompt = plan.split.training.first.map {
+      [Message.user(task.definition.prompt, images: [$0.digest])]
+    }
+    if let prompt, let problem = preparation.tooLong(prompt, for: models) {
+      throw PreparationError.model(path: "task.prompt", what: "\(problem)")
+    }
+    return plan
+  }
+
+  /// Finds the files of a plan's images again, in case the list of their digests was lost.
+  func hashImages(of plan: TaskPlan) {
+    let items = plan.split.evaluation + plan.split.training + (plan.split.candidates ?? [])
+    _ = preparation.fileDigests.digests(ofImages: items.map(\.name), in: imageFolder)
+  }
+
+  // MARK: - A new plan
+
+  /// The shares of the limit on the teacher's requests.
+  private struct Allowance {
+    /// The generated images that measure a model's bias among the choices.
+    var priorImages: [Digest]
+    var priorRequests: Int
+    /// The requests that are left for the folder's images.
+    var imageRequests: Int
+  }
+
+  private func makePlan() throws -> TaskPlan {
+    // Gather what the split depends on. `comd label` may be given millions of images, so it keeps
+    // only a sample of their names, unless labels or an earlier run refer to particular ones.
+    let history = try TaskHistory(task, preparation)
+    let samplesNames = settings.isLabeling && history.previous == nil && task.labels.isEmpty
+    let folder = try ListedFolder(imageFolder, task, preparation, samplesNames: samplesNames)
+    let allowance = try divideLimit(after: history)
+    let request = try splitRequest(for: folder, limit: allowance.imageRequests, after: history)
+
+    // Draw it.
+    preparation.progress.begin("reading images", unit: "images")
+    defer { preparation.progress.end() }
+    let drawn = try drawSplit(request, read: folder.readContents, isAnswered: history.isInherited)
+    let plan = try plan(from: drawn, of: folder, allowance, after: history)
+
+    // Tell the user what it means, and refuse a plan that cannot work.
+    try reportLostImages(of: drawn, limit: allowance.imageRequests, after: history)
+    if allowance.priorRequests > 0 {
+      log.notice("\(allowance.priorRequests) requests measure the teacher's bias among choices")
+    }
+    // `comd label` answers the excluded images, too.
+    skipped = try folder.reportUnusedFiles(excluded: settings.isLabeling ? [] : drawn.excluded)
+    reportLabelConflicts(of: drawn)
+    for leak in plan.leaks ?? [] { log.warning("\(leak)") }
+    if let warning = folder.listing.pagesWarning { log.warning("\(warning)") }
+    try requireUsable(plan.split)
+    report(plan.split, after: history.previous?.split)
+    return plan
+  }
+
+  /// Stores the prior images, and takes their requests and those of wasted previews off the limit.
+  private func divideLimit(after history: TaskHistory) throws -> Allowance {
+    let priorCount = task.calibrates && task.definition.choices != nil ? priorImageCount : 0
+    let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
+    let priorRequests = try priorImages.count { try !history.isInherited($0) }
+
+    let wasted = try store.updateWastedRequests(for: history.teacherAndPrompt)
+    if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
+
+    let left = task.maxTeacherRequests - settings.spareTeacherRequests - priorRequests - wasted
+    return Allowance(
+      priorImages: priorImages, priorRequests: priorRequests, imageRequests: max(0, left))
+  }
+
+  private func splitRequest(for folder: ListedFolder, limit: Int, after history: TaskHistory) throws
+    -> SplitRequest
+  {
+    var request = SplitRequest(names: folder.names, requestsMax: limit, seed: settings.method.seed)
+    request.grouping = task.grouping
+    request.labels = try TaskLabels(task, settings, images: folder.listing.images, in: imageFolder)
+      .read(reportingIn: preparation.folder, log)
+    request.validationSize = settings.data.validationSize
+    request.method = settings.method
+    request.previous = history.previous?.split
+    request.trainedBefore = Set(history.studentTrainingImages.map(\.digest))
+    request.previewed = history.previewed
+
+    if settings.isLabeling {
+      // Labeling starts with a small sample, and leaves the other requests for later.
+      let unansweredValidation = try request.previous?.validation.count {
+        try !history.isInherited($0.digest)
+      }
+      request.requestsMax = LabelingPlan.firstSample(
+        images: folder.listing.imageCount, limit: limit,
+        validation: request.validationSize ?? unansweredValidation,
+        isRefitted: settings.selectsBeforeTraining)
+      if settings.selectsBeforeTraining { request.candidateCount = LabelingPlan.candidates }
+    } else if let previous = request.previous, previous.isOutgrown(by: folder.names.count) {
+      // A new validation set may take up to half of the requests.
+      let validationSize = request.validationSize ?? previous.validation.count
+      if 2 * validationSize <= limit {
+        request.mayKeepValidation = false
+        log.warning("the folder has grown since the earlier run, so a new validation set is drawn")
+      }
+    }
+    return request
+  }
+
+  /// Adds what the draw does not know: the prior images, the images whose names were not kept, and
+  /// what earlier runs pass on.
+  private func plan(
+    from drawn: DrawnSplit, of folder: ListedFolder, _ allowance: Allowance,
+    after history: TaskHistory
+  ) throws -> TaskPlan {
+    var split = drawn.split
+    split.requests += allowance.priorRequests
+    split.images += folder.omittedImages
+    split.unused += folder.omittedImages
+    if split.hasLabels(outside: history.sampledImages) { split.hasSelectedImages = true }
+
+    return TaskPlan(
+      split: split, priorImages: allowance.priorImages,
+      teacherSpeed: try history.teacherSpeed(), appearance: drawn.appearance,
+      leaks: leaks(of: split, lookalikes: drawn.lookalikes, after: history),
+      earlierStudents: history.studentsMeasured(on: split.validation),
+      neighbored: task.grouping == .auto ? drawn.findNeighbored() : nil,
+      seenBefore: history.seenBefore, unusedLabels: drawn.unusedLabels)
+  }
+}

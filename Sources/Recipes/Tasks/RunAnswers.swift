@@ -1,0 +1,126 @@
+import ComdCoordinatorRuntime
+import ComdDistillation
+package import ComdDomain
+import Foundation
+import ComdSettings
+package import ComdStore
+package import ComdTasks
+
+/// The answers of a finished task's run, by image, for `comd label` and `comd review`.
+package struct RunAnswers: Sendable {
+  package struct Image: Codable, Sendable {
+    /// Relative to `folder`, or absolute.
+    package var name: String
+    package var digest: Digest
+    /// A valid and complete answer of this run's teacher. A model's answer that came as `--labels`
+    /// is never one, because nothing shows which model gave it.
+    package var teacher: String?
+    /// Nil if it is invalid. The student is not asked about its training images.
+    package var student: String?
+    /// A person's label.
+    package var label: String?
+    /// True if the teacher was asked, but its reply is invalid, truncated or retracted.
+    package var isIncomplete: Bool?
+
+    package init(name: String, digest: Digest) {
+      self.name = name
+      self.digest = digest
+    }
+  }
+
+  /// The folder of images.
+  package var folder: String
+  package var seed: UInt64
+  /// The random sample, with one image of each group, in the order in which they were drawn.
+  package var validation: [Image]
+  /// The other images that are not trained on.
+  package var evaluated: [Image]
+  package var training: [Image]
+  /// The run's `--group-by`.
+  package var grouping: Grouping?
+  /// See `TaskSplit.hasSelectedImages`.
+  package var hasSelectedImages: Bool?
+  /// The images that reviews of earlier runs have drawn, and those that a continued student was
+  /// trained on. A review draws none of them: of an earlier sample, the disagreements have become
+  /// labels, so only the agreements would be left.
+  package var seenBefore: [Image]?
+
+  package var all: [Image] { validation + evaluated + training }
+
+  /// Nil unless the run has a task, and is finished.
+  package static func read(from store: RunStore) throws -> RunAnswers? {
+    guard let source: Source = try store.value(Source.fact) else { return nil }
+    let plan = try store.requiredTaskPlan()
+    let split = try store.split(of: plan)
+    let stored = try TaskAnswers(
+      to: source.task, plan: plan, in: store, validationIndex: source.validationIndex,
+      savedIteration: source.saved)
+
+    var taught: [Digest: String] = [:]
+    for example in try stored.teacherExamples() where !example.isTruncated {
+      taught[example.image.digest] = example.answer
+    }
+    let training = split.training.map {
+      Image($0, teacher: taught[$0.digest], wasAsked: $0.label == nil)
+    }
+    var answers = RunAnswers(
+      folder: source.folder, seed: source.seed, validation: [], evaluated: [], training: training)
+    answers.grouping = source.grouping
+    answers.hasSelectedImages = split.hasSelectedImages ?? false
+    answers.seenBefore = plan.seenBefore
+
+    var seenGroups = Set<Int>()
+    for (item, row) in try stored.evaluatedImages().enumerated() {
+      // A choice or a document is complete even at the token limit.
+      let isTruncated =
+        source.task.answer == .text && stored.teacher[item]?.stop.isTruncated == true
+      var image = Image(row.image, teacher: isTruncated ? nil : row.teacher, wasAsked: true)
+      image.student = row.student?.text
+      if row.isValidation, row.image.group.map({ seenGroups.insert($0).inserted }) ?? true {
+        answers.validation.append(image)
+      } else {
+        answers.evaluated.append(image)
+      }
+    }
+    answers.evaluated += (plan.unusedLabels ?? []).map { Image($0, teacher: nil, wasAsked: false) }
+    return answers
+  }
+
+  /// What `read` needs of a run's settings, for the commands that open the run without them.
+  fileprivate struct Source: Codable {
+    static let fact = "answers"
+
+    var task: ImageTask
+    var folder: String
+    var seed: UInt64
+    var grouping: Grouping
+    var validationIndex: Int
+    var saved: Int
+  }
+}
+
+extension RunAnswers.Image {
+  fileprivate init(_ item: TaskSplit.Item, teacher: String?, wasAsked: Bool) {
+    self.init(name: item.name, digest: item.digest)
+    self.teacher = teacher
+    label = item.label?.isHuman == true ? item.label?.text : nil
+    if wasAsked, teacher == nil { isIncomplete = true }
+  }
+}
+
+extension TaskResults {
+  /// Lets `RunAnswers.read` find the answers of this run, which has finished.
+  func publishAnswers() throws {
+    let source = RunAnswers.Source(
+      task: definition, folder: settings.data.images, seed: settings.method.seed,
+      grouping: task.options.grouping, validationIndex: task.inputs.validationIndex,
+      saved: answers.savedIteration
+    )
+    try store.setValue(RunAnswers.Source.fact, source)
+  }
+}
+
+extension RunStore {
+  /// What `comd review` has found; it is part of the verdict.
+  package static let reviewFact = "review"
+}

@@ -1,0 +1,61 @@
+import ComdDistillation
+import ComdDomain
+import ComdStore
+import ComdTasks
+
+/// Reads the models' answers to a task from the run's ledger, which is the only place that has
+/// them.
+struct TaskAnswers {
+  let plan: TaskPlan
+  let validation: TaskValidation
+  /// The iteration whose student is saved.
+  let savedIteration: Int
+  /// The teacher's replies about `validation.images`, by index.
+  let teacher: [Int: GenerationResult]
+  private let store: RunStore
+  private let validationIndex: Int
+
+  /// - Parameter validationIndex: the index of the validation set among the evaluation sets.
+  init(
+    to task: ImageTask, plan: TaskPlan, in store: RunStore, validationIndex: Int,
+    savedIteration: Int
+  )
+    throws
+  {
+    self.plan = plan
+    self.store = store
+    self.validationIndex = validationIndex
+    self.savedIteration = savedIteration
+    validation = plan.validation(of: task)
+    teacher = try store.results(of: .evaluation(.teacher, set: validationIndex, iteration: 0))
+  }
+
+  var teacherPrior: (prior: [Double]?, note: String?) { validation.teacherPrior(teacher) }
+
+  /// The answers of the teacher and the saved student about the images that are not trained on.
+  ///
+  /// - Parameter baseline: the student's answers before fine-tuning; nil if it was not fine-tuned.
+  func evaluatedImages(baseline: [Digest: TaskAnswer]? = nil) throws -> [EvaluatedImage] {
+    let replies = try store.results(
+      of: .evaluation(.student, set: validationIndex, iteration: savedIteration))
+    let student = validation.answers(in: replies, isZeroShot: false)
+    return validation.evaluatedImages(
+      teacher: teacher, untrained: baseline ?? student, student: student)
+  }
+
+  /// The teacher's valid answers about the training images of the iterations up to this one. An
+  /// image with a label has none.
+  ///
+  /// - Parameter evenRetracted: also the answers of a faulty worker, which must not be published.
+  func teacherExamples(upTo iteration: Int = .max, evenRetracted: Bool = false) throws
+    -> [TaskExample]
+  {
+    let replies = try store.results(of: .imageAnswers, evenRetracted: evenRetracted)
+    let prior = teacherPrior.prior
+    return try store.trainingImages(upTo: iteration).compactMap { image in
+      replies[image.number].flatMap {
+        TaskExample(image, reply: $0, to: validation.task, prior: prior)
+      }
+    }
+  }
+}

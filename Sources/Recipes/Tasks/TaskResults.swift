@@ -1,0 +1,151 @@
+import ComdBlobStore
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import ComdTasks
+
+/// The outcome of a task's run, as far as it has got: the answers of its best student, and the
+/// verdict on them.
+struct TaskResults {
+  let task: PlannedTask
+  let answers: TaskAnswers
+  let student: StudentDescription
+  /// The answers about the evaluated images, also those of the student before fine-tuning.
+  let evaluated: [EvaluatedImage]
+  /// The teacher's answers and the labels on which the student is trained.
+  private let trainingAnswers: [String]
+  /// How many students were measured on the validation set, in this run and in earlier ones.
+  private let measuredStudents: Int
+
+  var settings: RunSettings { task.settings }
+  var store: RunStore { task.store }
+  var plan: TaskPlan { task.plan }
+  var definition: ImageTask { task.definition }
+
+  /// The number of students among which this one was chosen; nil if there was no choice. The best
+  /// of several looks better than it is, so the verdict widens its intervals.
+  var comparedStudents: Int? { measuredStudents > 1 ? measuredStudents : nil }
+
+  /// - Parameter savedIteration: the iteration whose student is saved.
+  init(_ task: PlannedTask, kind: any StudentKind, savedIteration: Int) throws {
+    self.task = task
+    answers = try TaskAnswers(
+      to: task.definition, plan: task.plan, in: task.store,
+      validationIndex: task.inputs.validationIndex, savedIteration: savedIteration)
+
+    let teacherExamples = try answers.teacherExamples(upTo: savedIteration, evenRetracted: true)
+    let labels = task.plan.split.training.compactMap(\.label?.text)
+    trainingAnswers = teacherExamples.map(\.answer) + labels
+
+    student = try kind.describeStudent(of: savedIteration, examples: trainingAnswers.count)
+    evaluated = try answers.evaluatedImages(baseline: student.baseline)
+    let earlierStudents = task.plan.earlierStudents ?? 0
+    measuredStudents = try earlierStudents + task.store.measuredStudents()
+  }
+
+  func verdict(in report: RunReport) throws -> Verdict {
+    let split = try store.split(of: plan, upTo: answers.savedIteration)
+    let nearNeighbors = AgreementGap(definition, evaluated, neighbored: Set(plan.neighbored ?? []))
+    var verdict = Verdict(
+      definition, evaluated, training: trainingAnswers, hasBaseline: student.baseline != nil,
+      students: comparedStudents, leaks: plan.leaks ?? [],
+      gaps: [student.gap, nearNeighbors].compactMap(\.self), target: task.options.target)
+    verdict.classifier = student.classifier
+    verdict.unusedImages = split.unused
+    verdict.setReview(try store.value(RunStore.reviewFact))
+    verdict.input = try store.value(inputTrialFact)
+    verdict.notes = try notes(on: split)
+
+    let teacherSpeed = try teacherSpeed(in: report)
+    let studentSpeed = studentSpeed(in: report)
+    verdict.teacher = teacherSpeed
+    verdict.student = studentSpeed
+    verdict.breakEvenImages = breakEvenImages(teacher: teacherSpeed, student: studentSpeed, report)
+    return verdict
+  }
+
+  private func notes(on split: TaskSplit) throws -> [String] {
+    var notes = [answers.teacherPrior.note].compactMap(\.self)
+    if settings.selectsBeforeTraining, answers.savedIteration > 1 {
+      notes.append(
+        "The student has chosen difficult training images, so its cross-validated agreement is low."
+      )
+    }
+    let unansweredTraining = split.training.count - trainingAnswers.count
+    let unanswered = unansweredTraining + evaluated.count { $0.teacher == nil }
+    if unanswered > 0 {
+      notes.append("The teacher refused or gave no valid answer about \(unanswered) images.")
+    }
+    let retracted = try store.resultsRetractedAfterTraining(of: .imageAnswers)
+    if retracted > 0 {
+      notes.append(
+        "This run has trained on \(retracted) answers from a worker that was later found faulty. "
+          + "They may be wrong, and are left out of the review and of any labels.")
+    }
+    return notes
+  }
+
+  // MARK: Speed and cost
+
+  /// The number of images after which the student has saved what the run has cost: requests if the
+  /// teacher is an endpoint, and otherwise time. Nil if the student is not known to be faster.
+  private func breakEvenImages(teacher: Verdict.Speed, student: Verdict.Speed, _ report: RunReport)
+    -> Int?
+  {
+    if teacher.isEndpoint { return report.tokens?.map(\.requests).reduce(0, +) }
+    guard let teacherRate = teacher.imagesPerSecond, let studentRate = student.imagesPerSecond,
+      studentRate > teacherRate
+    else { return nil }
+
+    // A dictionary's order differs between processes, and so would the rounding of an unsorted sum.
+    let durations = (report.costs ?? []).flatMap(\.models.values).map(\.seconds)
+    let secondsSpent = durations.sorted().reduce(0, +)
+    let secondsSavedPerImage = 1 / teacherRate - 1 / studentRate
+    // With almost equal speeds, the quotient would not fit an `Int`.
+    let maxImages = 1e15
+    return Int(min(maxImages, secondsSpent / secondsSavedPerImage).rounded(.up))
+  }
+
+  /// The speed during the evaluation, unless the kind of student has measured its own.
+  private func studentSpeed(in report: RunReport) -> Verdict.Speed {
+    func evaluationCost(_ iteration: Int) -> WorkCost {
+      let phase = RunPhase.evaluating(iteration).name
+      return cost(of: .student, in: (report.costs ?? []).filter { $0.phase == phase })
+    }
+    var speed = Verdict.Speed(evaluationCost(answers.savedIteration), earlier: evaluationCost(0))
+    if let measured = student.speed {
+      speed.imagesPerSecond = measured.imagesPerSecond
+      speed.peakBytes = measured.peakBytes
+    }
+    return speed
+  }
+
+  /// The speed in this run, or that of an earlier run if all answers were imported from it.
+  private func teacherSpeed(in report: RunReport) throws -> Verdict.Speed {
+    let measured =
+      if settings.endpoints[.teacher] == nil {
+        Verdict.Speed(cost(of: .teacher, in: report.costs ?? []))
+      } else {
+        try endpointSpeed(in: report)
+      }
+    if measured.imagesPerSecond == nil, let earlier = plan.teacherSpeed { return earlier }
+    return measured
+  }
+
+  private func endpointSpeed(in report: RunReport) throws -> Verdict.Speed {
+    let (results, seconds) = try store.endpointWork()
+    let paidAnswers = try store.ledger.totals()[.teacher]?.answers ?? 0
+    // A task has no judge and no augmentor, so the teacher's is the only entry.
+    let totalCost = report.tokens?.first?.cost
+    return Verdict.Speed(
+      imagesPerSecond: seconds > 0 ? Double(results) / seconds : nil, peakBytes: nil,
+      costPerImage: totalCost.map { $0 / Double(max(1, paidAnswers)) }, isEndpoint: true)
+  }
+
+  /// The compute times and the memory that workers report with their results.
+  private func cost(of role: ModelRole, in phases: [RunReport.PhaseCost]) -> WorkCost {
+    phases.reduce(into: WorkCost()) { $0 += $1.models[role.rawValue] ?? WorkCost() }
+  }
+}

@@ -1,0 +1,169 @@
+import ComdDatasets
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdEvaluation
+import ComdStore
+import Logging
+
+/// The questions on which a student's agreement with its teacher is measured.
+struct ValidationSet {
+  /// Replies by the index of their question.
+  typealias Replies = [Int: GenerationResult]
+
+  var count: Int
+  /// How the student is asked: with the images, and perhaps also without.
+  var studentSubjects: [EvaluationSubject]
+  var request:
+    (_ item: Int, EvaluationSubject, _ model: Digest, _ iteration: Int) -> GenerationRequest
+  /// It may throw if the teacher's replies show that the run should not continue.
+  var score:
+    (Replies, EvaluationSubject, _ iteration: Int, _ teacher: Replies) throws -> ValidationCredits
+}
+
+/// Scores students on the benchmarks and on the validation set. This is not in the paper's loop.
+final class Evaluator {
+  private let run: RunContext
+  private let inputs: RunInputs
+  private let validation: ValidationSet?
+  /// What the teacher and the students so far were asked about the validation set.
+  private var earlierValidations: [Requests] = []
+
+  init(_ run: RunContext, _ inputs: RunInputs, validation: ValidationSet?) {
+    self.run = run
+    self.inputs = inputs
+    self.validation = validation
+  }
+
+  /// Evaluates the student after an iteration. The teacher does not change, so it is evaluated only
+  /// with the student before fine-tuning, whose iteration is 0.
+  ///
+  /// - Parameter student: nil if there is none before training, as for a classifier.
+  func evaluate(_ student: Digest?, after iteration: Int) async throws {
+    let evaluations = evaluations(of: student, iteration: iteration)
+    try await run.phase(.evaluating(iteration)) {
+      // Asking again sends nothing, unless replies have been retracted. Scores need the teacher's,
+      // and the verdict may need those of any student.
+      if !earlierValidations.isEmpty {
+        try await run.ask(earlierValidations, toleratesFailures: true)
+      }
+      try await run.ask(evaluations.map { requests(of: $0, iteration: iteration) })
+      for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
+      try inputs.writeReport()
+    }
+    let validations = evaluations.filter { $0.set == inputs.validationIndex }
+    earlierValidations += validations.map { requests(of: $0, iteration: iteration) }
+  }
+
+  /// Whether the last iterations, up to this one, have gained next to nothing in validation.
+  func hasPlateaued(after iteration: Int) throws -> Bool {
+    try run.store.evaluations().hasPlateaued(in: iteration, on: inputs.validationIndex)
+  }
+
+  /// One model's answers to one evaluation set.
+  private struct Evaluation {
+    let subject: EvaluationSubject
+    let model: Digest
+    let set: Int
+
+    init(_ subject: EvaluationSubject, _ model: Digest, set: Int) {
+      self.subject = subject
+      self.model = model
+      self.set = set
+    }
+  }
+
+  private func evaluations(of student: Digest?, iteration: Int) -> [Evaluation] {
+    var studentSubjects = inputs.benchmarks.map { _ in [EvaluationSubject.student, .studentBlind] }
+    if let validation { studentSubjects.append(validation.studentSubjects) }
+    var evaluations: [Evaluation] = []
+    for (set, subjects) in studentSubjects.enumerated() {
+      if let student { evaluations += subjects.map { Evaluation($0, student, set: set) } }
+      if iteration == 0 {
+        evaluations.append(Evaluation(.teacher, inputs.models.teacher, set: set))
+      }
+    }
+    return evaluations
+  }
+
+  private func requests(of evaluation: Evaluation, iteration: Int) -> Requests {
+    let array = JobArray.evaluation(evaluation.subject, set: evaluation.set, iteration: iteration)
+    if let validation, evaluation.set == inputs.validationIndex {
+      return Requests(array, count: validation.count) { item in
+        "\(item + 1) of \(RunReport.validationSet)"
+      } request: { item in
+        validation.request(item, evaluation.subject, evaluation.model, iteration)
+      }
+    }
+    let questions = inputs.benchmarks[evaluation.set].questions
+    return Requests(array, count: questions.items.count) { item in
+      "\(item + 1) of \(questions.name)"
+    } request: { [inputs] item in
+      inputs.requests.evaluation(
+        item: item, of: questions, at: evaluation.set, by: evaluation.subject,
+        model: evaluation.model, iteration: iteration)
+    }
+  }
+
+  private func score(_ evaluation: Evaluation, iteration: Int) async throws {
+    let subject = evaluation.subject
+    let replies = try run.store.results(
+      of: .evaluation(subject, set: evaluation.set, iteration: iteration))
+    let score: EvaluationScore
+    let metric: String?
+    if let validation, evaluation.set == inputs.validationIndex {
+      score = try await agreement(of: replies, by: subject, iteration: iteration, on: validation)
+      metric = subject == .student ? "agreement" : nil
+    } else {
+      score = accuracy(of: replies, in: evaluation, iteration: iteration)
+      metric = inputs.benchmarks[evaluation.set].questions.name
+    }
+    try run.record([.score(score)])
+    guard let metric, score.items > 0 else { return }
+    let value = Double(score.correct) / Double(score.items)
+    await run.show(
+      .metric(tag: "eval/\(metric)/\(subject.rawValue)", value: value, iteration: iteration))
+  }
+
+  private func accuracy(
+    of replies: ValidationSet.Replies, in evaluation: Evaluation, iteration: Int
+  ) -> EvaluationScore {
+    let benchmark = inputs.benchmarks[evaluation.set]
+    let items = benchmark.expected.items
+    let truncated = replies.values.count(where: \.stop.isTruncated)
+    if evaluation.subject != .studentBlind, truncated > 0 {
+      inputs.log.warning(
+        """
+        \(benchmark.questions.name): \(truncated) of the \(evaluation.subject.rawValue)'s \
+        \(items.count) replies were truncated, which may lower its score: see \
+        `max_new_tokens.answer`
+        """)
+    }
+    return ComdEvaluation.score(
+      items.indices.map { replies[$0]?.text }, to: items, subject: evaluation.subject,
+      set: evaluation.set, iteration: iteration)
+  }
+
+  private func agreement(
+    of replies: ValidationSet.Replies, by subject: EvaluationSubject, iteration: Int,
+    on validation: ValidationSet
+  ) async throws -> EvaluationScore {
+    let set = inputs.validationIndex
+    let teacher = try run.store.results(of: .evaluation(.teacher, set: set, iteration: 0))
+    let scored = try validation.score(replies, subject, iteration, teacher)
+    if let note = scored.note { inputs.log.notice("\(note)") }
+    if let warning = scored.warning { inputs.log.warning("\(warning)") }
+    let graded = (0..<validation.count).filter { scored.credits[$0] != nil }
+    let total = graded.compactMap { scored.credits[$0] }.reduce(0, +)
+    var score = EvaluationScore(
+      subject: subject.rawValue, set: set, iteration: iteration, items: graded.count,
+      correct: Int(total.rounded()), categories: [])
+    if subject == .student {
+      // Early stopping pairs the students' credits by position. The items are therefore decided
+      // once, although replacing a retracted answer of the teacher may change which are graded.
+      let paired = try await run.once("paired validation items") { graded }
+      score.credits = paired.map { UInt8((100 * (scored.credits[$0] ?? 0)).rounded()) }
+    }
+    return score
+  }
+}

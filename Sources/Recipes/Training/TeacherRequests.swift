@@ -1,0 +1,80 @@
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdStore
+
+// The steps that all recipes share when they get training data from the teacher.
+
+extension RunContext {
+  /// Has the teacher answer an iteration's new training data.
+  ///
+  /// - Parameter earlier: the requests of earlier iterations. They are only sent again if their
+  ///   answers have been retracted.
+  func askTeacher(_ new: Requests, after earlier: Requests) async throws {
+    try await ask(earlier, toleratesFailures: true)
+    // The user should learn of a low token limit before all answers are paid for.
+    var answers = 0
+    var truncated = 0
+    var hasWarned = false
+    try await ask(new) { answer in
+      answers += 1
+      if answer.stop.isTruncated { truncated += 1 }
+      guard !hasWarned, truncated >= 10, 10 * truncated >= answers else { return }
+      hasWarned = true
+      await show(
+        .warning(
+          "\(truncated) of the teacher's first \(answers) answers were truncated. For complete "
+            + "answers, stop this run, raise `max_new_tokens.answer`, and start a new run"))
+    }
+  }
+
+  /// Selects the candidates that the teacher answers next: at random, or those on which the student
+  /// has the smallest margins. A candidate that the student cannot answer is never selected.
+  ///
+  /// - Parameters:
+  ///   - record: the name of a candidate, for error messages.
+  ///   - request: asks the student about a candidate.
+  /// - Returns: `count` of the candidates, or all if there are fewer, in their order.
+  func select<Candidate>(
+    _ count: Int, from candidates: [Candidate], by method: Method, iteration: Int,
+    record: @escaping (Candidate) -> String?, request: @escaping (Candidate) -> GenerationRequest
+  ) async throws -> [Candidate] {
+    var margins = Dictionary(uniqueKeysWithValues: candidates.indices.map { ($0, Float(0)) })
+    if method.selection != .random, count < candidates.count {
+      let array = JobArray.candidates(iteration: iteration)
+      try await ask(
+        Requests(
+          array, count: candidates.count, record: { record(candidates[$0]) },
+          request: { request(candidates[$0]) }))
+      // Without logprobs the student's doubt is unknown, and the candidate ranks last.
+      margins = try store.results(of: array).mapValues { $0.margin ?? .infinity }
+    }
+    let unknown = margins.values.count(where: \.isInfinite)
+    if 2 * unknown > margins.count {
+      await show(
+        .warning(
+          "\(unknown) of the student's \(margins.count) answers to candidates are empty or have no "
+            + "logprobs, so they are selected last, at random. `method.selection: random` saves "
+            + "this work"))
+    }
+    let seed = Seeds(run: method.seed).selection(iteration: iteration)
+    let known = margins.filter { candidates.indices.contains($0.key) }
+    return method.selection.select(count, margins: known, seed: seed).map { candidates[$0] }
+  }
+}
+
+extension Method {
+  /// The phases of a run that goes through all iterations, for the estimate of its remaining time.
+  ///
+  /// - Parameters:
+  ///   - within: the phases that every iteration has.
+  ///   - between: the phase that leads from an iteration to the next.
+  func expectedPhases(within: (Int) -> [RunPhase], between: (Int) -> RunPhase) -> [RunPhase] {
+    var phases: [RunPhase] = [.pretraining, .evaluating(0)]
+    for iteration in stride(from: 1, through: iterations, by: 1) {
+      phases += within(iteration)
+      if iteration < iterations { phases.append(between(iteration)) }
+    }
+    return phases
+  }
+}

@@ -1,0 +1,314 @@
+public import ComdChatTemplates
+public import ComdDistillation
+public import ComdDomain
+
+/// The contents of `cluster.yaml`, validated, with defaults filled in and paths resolved.
+///
+/// Defaults follow the paper (section 4.1.3), unless it gives no value or another one measured
+/// better: see docs/results.md.
+public struct RunSettings: Hashable, Sendable {
+  /// The run's name: letters, digits, `.`, `_` and `-`.
+  public var run: String
+  public var coordinator = CoordinatorSettings()
+  public var models: ModelsSettings
+  /// If set, the student is a classifier, and `models.student` has only its precision.
+  public var classifier: ClassifierSettings?
+  /// Judge and augmentor, if they are not the teacher.
+  public var judge: ModelSettings?
+  public var augmentor: ModelSettings?
+  /// The OpenAI-compatible endpoints of remote models, by role.
+  public var endpoints: [ModelRole: EndpointSettings] = [:]
+  /// The run stops when the API cost reaches this amount; nil means no limit.
+  public var budget: Double?
+  /// The fraction of results that a second worker must confirm, from 0 to 1.
+  public var verify = 0.01
+  /// External commands for inference and training; nil uses the built-in engine.
+  public var engine: EngineSettings?
+  public var data: DataSettings
+  /// If set, the pool is one instruction for each image, and `data.instructions` is empty.
+  public var task: TaskSettings?
+  public var reading = ReadingSettings()
+  public var method: Method
+  public var scores = ScoreSource.expected
+  public var trainOn = TrainingScope.all
+  public var samples = SampleFormat.singleTurn
+  public var images = ImageSource.fresh
+  public var turns = TurnHandling.context
+  public var answers = AnswerSource.teacher
+  public var filters = FilterSettings()
+  public var maxTokens = TokenLimits()
+  /// Pretraining; trains the projector unless `trainable` says otherwise.
+  public var pretrain: TrainingArguments
+  /// The fine-tuning in every iteration.
+  public var finetune: TrainingArguments
+  /// Whether the adapters of `finetune` are a task's default, which a small student does without.
+  public var usesDefaultLoRA = false
+  public var minSteps = MinSteps()
+  /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
+  public var prompts: String?
+  public var timing = Timing()
+  public var evaluate: [EvaluationSettings] = []
+
+  /// Settings with the given models and data, and defaults for everything else.
+  public init(
+    run: String = "comd", models: ModelsSettings, data: DataSettings, method: Method = Method()
+  ) {
+    self.run = run
+    self.models = models
+    self.data = data
+    self.method = method
+    pretrain = Self.pretrainDefault(seed: method.seed)
+    finetune = Self.finetuneDefault(seed: method.seed)
+  }
+
+  /// The model configured for a role; nil if the teacher fills the role.
+  public func model(of role: ModelRole) -> ModelSettings? {
+    switch role {
+    case .teacher: models.teacher
+    case .student: models.student
+    case .judge: judge
+    case .augmentor: augmentor
+    }
+  }
+
+  /// The path of a role's model, or its name and endpoint.
+  public func name(of role: ModelRole) -> String {
+    if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.shownURL)" }
+    if role == .student, let classifier { return "a classifier of \(classifier)" }
+    return model(of: role)?.path ?? name(of: .teacher)
+  }
+
+  /// How the model of each role is prompted. An external engine applies the chat templates itself.
+  public var roles: Roles {
+    Roles { role in
+      let model = model(of: role) ?? models.teacher
+      let limit =
+        switch role {
+        case .teacher, .student: maxTokens.answer
+        case .judge: maxTokens.judge
+        case .augmentor: maxTokens.instruction
+        }
+      return RoleSettings(
+        engine?.serve == nil ? model.chatTemplate : .messages, model.precision,
+        sampling: RoleSampling(temperature: method.temperature, maxTokens: limit))
+    }
+  }
+
+  /// The settings of a short trial on these instructions: one iteration without evaluation.
+  public func trial(on data: DataSettings) -> RunSettings {
+    var trial = self
+    trial.data = data
+    trial.evaluate = []
+    trial.data.validationSize = 0
+    trial.method.iterations = 1
+    trial.task = nil
+    trial.minSteps = MinSteps()
+    trial.method.maxTeacherRequests = nil
+    trial.method.checksJudge = false
+    return trial
+  }
+
+  /// Whether the student is trained before the first iteration.
+  public var hasPretraining: Bool { data.hasTextForPretraining }
+
+  /// Whether this is the run of `comd label`.
+  public var isLabeling: Bool {
+    switch task?.goal {
+    case .labeling: true
+    case .student, nil: false
+    }
+  }
+
+  /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
+  static func pretrainDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(learningRate: 2e-3, trained: .projector, seed: seed)
+  }
+
+  /// Fine-tuning as in section 4.1.3: like pretraining, with learning rate 2e-5 and `epochs` of 1
+  /// per iteration.
+  static func finetuneDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
+  }
+}
+
+/// Where the coordinator listens.
+public struct CoordinatorSettings: Hashable, Sendable {
+  public var control = Endpoint(host: "*", port: 7700)
+  public var bulk = Endpoint(host: "*", port: 7701)
+  /// Nil if the run has no dashboard.
+  public var dashboard: Endpoint? = Endpoint(host: "127.0.0.1", port: 7780)
+  public init() {}
+}
+
+/// A host and a TCP port; port 0 takes any free one.
+public struct Endpoint: Hashable, Sendable {
+  /// A hostname, an IPv4 address, an IPv6 address without brackets, or `*` for all interfaces.
+  public var host: String
+  public var port: Int
+
+  public init(host: String, port: Int) {
+    self.host = host
+    self.port = port
+  }
+
+  /// `host:port`, an IPv6 host in brackets.
+  public var authority: String { "\(writtenHost):\(port)" }
+
+  /// The ZeroMQ address: `tcp://host:port`, with `*` for any free port.
+  public var zeroMQ: String {
+    let address = port == 0 ? "\(writtenHost):*" : authority
+    return "tcp://" + address
+  }
+
+  private var writtenHost: String { host.contains(":") ? "[\(host)]" : host }
+}
+
+public struct ModelsSettings: Hashable, Sendable {
+  /// Also the default judge and augmentor. Has no path if it is served by an endpoint.
+  public var teacher: ModelSettings
+  public var student: ModelSettings
+  public init(teacher: ModelSettings, student: ModelSettings) {
+    self.teacher = teacher
+    self.student = student
+  }
+}
+
+public struct ModelSettings: Hashable, Sendable {
+  /// A Hugging Face folder or a GGUF file.
+  public var path: String
+  /// The chat template that the model was trained with or, for a student, is fine-tuned with.
+  public var chatTemplate: ChatTemplate
+  /// No template is configured, so `chatTemplate` is replaced by the model's own, if it has one.
+  public var usesOwnTemplate = true
+  /// Set for a model on the Hugging Face Hub: `path` is replaced by its cache folder.
+  public var hubName: HubName?
+  public var precision = Precision.f32
+  /// No precision is configured, so `precision` is replaced by the one that the run chooses.
+  public var usesDefaultPrecision = true
+
+  /// The value of `precision` in a config file that asks for the default.
+  public static let defaultPrecisionName = "auto"
+
+  var precisionName: String {
+    usesDefaultPrecision ? Self.defaultPrecisionName : precision.rawValue
+  }
+
+  var chatTemplateName: String {
+    usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name
+  }
+
+  /// A model at an endpoint, which applies its chat template itself.
+  public static let endpoint = ModelSettings(path: "", chatTemplate: .messages)
+
+  /// A teacher without its own chat template uses LLaVA's.
+  public static func teacher(path: String) -> ModelSettings {
+    ModelSettings(path: path, chatTemplate: .vicunaV1)
+  }
+
+  /// A student without its own chat template uses the paper's: `<STOP>` after each instruction and
+  /// answer.
+  /// - Source: Li et al. 2023, eq. 3 and figure 3.
+  public static func student(path: String) -> ModelSettings {
+    ModelSettings(path: path, chatTemplate: .vicunaV1Stop)
+  }
+}
+
+extension RunSettings {
+  /// The roles that have a model folder or a GGUF file of their own.
+  public var localRoles: [ModelRole] {
+    ModelRole.allCases.filter { role in
+      let isClassifier = role == .student && classifier != nil
+      return endpoints[role] == nil && model(of: role) != nil && !isClassifier
+    }
+  }
+
+  /// Updates the models of `localRoles`.
+  public mutating func updateLocalModels(_ update: (inout ModelSettings, ModelRole) throws -> Void)
+    rethrows
+  {
+    for role in localRoles {
+      guard var model = model(of: role) else { continue }
+      try update(&model, role)
+      switch role {
+      case .teacher: models.teacher = model
+      case .student: models.student = model
+      case .judge: judge = model
+      case .augmentor: augmentor = model
+      }
+    }
+  }
+}
+
+public struct DataSettings: Hashable, Sendable {
+  /// A file of prompts, with or without reference answers; see `InstructionFile`.
+  public var instructions: String
+  /// The folder with the images that instructions and captions refer to.
+  public var images: String
+  /// Image-caption pairs for projector pretraining.
+  public var captions: String?
+  /// Conversations in LLaVA's format, used unchanged for pretraining instead of captions.
+  public var conversations: String?
+  /// The maximum number of instructions or caption pairs, sampled with the seed; nil uses all.
+  public var instructionsLimit: Int?
+  public var captionsLimit: Int?
+  /// The size of the validation set; nil chooses it from the size of the dataset.
+  public var validationSize: Int?
+  public init(instructions: String, images: String) {
+    self.instructions = instructions
+    self.images = images
+  }
+
+  /// The validation set size for a dataset of `questions` instructions. Below 1,000 the default is
+  /// 0, because 50 examples are too few to distinguish iterations.
+  public func validationSize(of questions: Int) -> Int {
+    if let validationSize { return validationSize }
+    return questions < 1_000 ? 0 : min(questions / 20, 500)
+  }
+
+  /// Without captions or conversations, projector pretraining is skipped.
+  public var hasTextForPretraining: Bool { captions != nil || conversations != nil }
+}
+
+/// How the files under `data` are read.
+public struct ReadingSettings: Hashable, Sendable {
+  /// The maximum fraction of a file's records that may be invalid, and of a phase's jobs that may
+  /// fail; up to 10 are always allowed.
+  public var badRecords = 0.01
+  /// The encoding of files that are neither UTF-8 nor UTF-16.
+  public var encoding = TextEncoding.utf8
+  /// Additional folders from which images with absolute paths may be read.
+  public var imageRoots: [String] = []
+  /// How many instructions the teacher generates per image if there are none yet.
+  public var instructionsPerImage: Int?
+  public init() {}
+}
+
+/// The maximum number of new tokens in a reply, by role.
+public struct TokenLimits: Hashable, Sendable {
+  public var answer = 512
+  public var judge = 256
+  public var instruction = 128
+  public init() {}
+}
+
+/// A set of labeled questions, evaluated after pretraining and after every iteration.
+public struct EvaluationSettings: Hashable, Sendable {
+  public var name: EvaluationFormat
+  public var path: String
+  /// Evaluates only the first `limit` items; nil uses all.
+  public var limit: Int?
+  /// 0 is greedy. The paper uses 0.5 for ScienceQA and 0.1 for SEED-Bench; other sets use 0.
+  public var temperature: Double
+
+  public init(name: EvaluationFormat, path: String, limit: Int? = nil) {
+    self.name = name
+    self.path = path
+    self.limit = limit
+    temperature =
+      switch name {
+      case .scienceQA: 0.5
+      case .seedBench: 0.1
+      case .llavaTest, .shapes, .exactMatch, .table: 0
+      }
+  }
+}

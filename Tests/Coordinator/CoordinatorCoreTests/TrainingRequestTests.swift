@@ -1,0 +1,82 @@
+import ComdDomain
+import TestSupport
+import Testing
+
+@testable import ComdCoordinatorCore
+
+@Suite("A requested training plan")
+struct TrainingRequestTests {
+  private let plan = testPlan()
+
+  /// Alice has joined a coordinator that has restarted with this training run in its store.
+  private func restarted(with training: RestoredTraining) -> Driver {
+    var driver = Driver(restored: RestoredRun(phase: .pretraining, trainings: [training]))
+    _ = driver.handle(.phaseBegan(.pretraining)) + driver.join(alice)
+    return driver
+  }
+
+  private func prepared(_ effects: [Effect]) -> [TrainingPlan] {
+    effects.messages(to: alice).compactMap {
+      if case .prepareTraining(let plan) = $0 { plan } else { nil }
+    }
+  }
+
+  @Test("is stored in the turn in which the workers are told to prepare it")
+  func planned() {
+    var driver = Driver(instructions: 0)
+    _ = driver.join(alice)
+    let effects = driver.handle(.trainingRequested(plan))
+    #expect(effects.persisted == [.trainingPlanned(plan)] && prepared(effects) == [plan])
+  }
+
+  @Test("without steps ends at once with its own model", arguments: [nil, "train"])
+  func noSteps(command: String?) {
+    var driver = Driver(instructions: 0) { $0.fineTuningCommand = command }
+    _ = driver.join(alice)
+    let plan = testPlan(TrainingID(iteration: 1), samples: 0)
+    let student = TrainingExport(training: plan.training, model: plan.model, weights: plan.model)
+    let delivery = Effect.request(.deliverStudent(student))
+    #expect(
+      driver.handle(.trainingRequested(plan))
+        == [.persist(.trainingPlanned(plan)), .persist(.trainingFinished(student)), delivery])
+    #expect(driver.handle(.trainingRequested(plan)) == [delivery])
+  }
+
+  @Test("that has finished before a restart only delivers its student")
+  func finished() {
+    let student = TrainingExport(training: plan.training, model: digest(7), weights: digest(8))
+    var training = RestoredTraining(planned: plan)
+    training.export = student
+    var driver = restarted(with: training)
+    #expect(driver.handle(.trainingRequested(plan)) == [.request(.deliverStudent(student))])
+    #expect(driver.beat(alice, plan.training).messages(to: alice) == [.endTraining(plan.training)])
+  }
+
+  @Test("that is stored continues as it was planned, and workers keep its state meanwhile")
+  func stored() {
+    var driver = restarted(with: RestoredTraining(planned: plan))
+    #expect(driver.beat(alice, plan.training).messages(to: alice).isEmpty)
+    let effects = driver.handle(.trainingRequested(testPlan(samples: 100)))
+    #expect(effects.persisted.isEmpty && prepared(effects) == [plan])
+  }
+
+  @Test("replaces a void one, whose state no worker may use")
+  func void() {
+    var training = RestoredTraining(planned: plan)
+    training.attempt = 12
+    training.isVoid = true
+    var driver = restarted(with: training)
+    #expect(driver.beat(alice, plan.training).messages(to: alice) == [.endTraining(plan.training)])
+
+    var other = testPlan(samples: 100)
+    let effects = driver.handle(.trainingRequested(other))
+    #expect(
+      effects.persisted
+        == [.trainingPlanned(other), .rolledBack(other.training, attempt: 13, toBeginning: true)])
+    other.rollbackGeneration = 13
+    #expect(prepared(effects) == [other])
+    let ready = driver.say(
+      .trainingStatus(other.training, Group.progress(0, rollbackGeneration: 13)), alice)
+    #expect(ready.steps(to: alice).map(\.attempt) == [14])
+  }
+}

@@ -1,0 +1,200 @@
+import ComdBlobStore
+import ComdCoordinatorCore
+import ComdDomain
+import ComdLocks
+import ComdStore
+import ComdTransport
+import Logging
+import TestSupport
+import Testing
+
+@testable import ComdCoordinatorRuntime
+
+private let array = JobArray("questions", role: .teacher)
+private let work = RunPhase("work")
+
+private func question(_ index: Int) -> GenerationRequest {
+  GenerationRequest(
+    model: digest(1), prompt: Prompt([.text("q\(index)")]),
+    sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
+}
+
+/// A real loop and store, with three scripted workers in this process. Every result is confirmed.
+private final class Host: Sendable {
+  let store: RunStore
+  let loop: ClusterLoop
+  private let folder: TemporaryFolder
+  private let server: MessageServer
+  private let mail = Mutex<[WorkerID: [CoordinatorMessage]]>([:])
+
+  /// - Parameter stored: what an earlier process has committed.
+  init(stored: [Change] = []) throws {
+    folder = try TemporaryFolder()
+    let store = try RunStore(folder: folder.path)
+    try store.commit(stored)
+    self.store = store
+    server = try MessageServer(
+      endpoint: "tcp://127.0.0.1:0", security: .curve(CurveKeyPair.generate(), AllowList()))
+    let restore = { @Sendable () throws -> RunMachine in
+      var settings = MachineSettings(run: "host")
+      settings.verification = Verification(share: 1, seed: 1)
+      return try RunMachine(
+        settings: settings, restored: store.restore(),
+        revoked: RevokedWorkers(store: store).names(),
+        address: { Digest(of: $0) }, at: .zero)
+    }
+    loop = ClusterLoop(
+      machine: try restore(), store: store, control: server,
+      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, restore: restore)
+  }
+
+  /// Runs a recipe to its end. Alice is offered each job first.
+  func run(
+    _ recipe: @escaping @Sendable (RunContext) async throws -> Void,
+    outcome: @escaping @Sendable (WorkerID) -> JobOutcome
+  ) async throws {
+    let working = Task { try await work(outcome) }
+    let result = await Task { try await loop.run(recipe) }.result
+    working.cancel()
+    try await working.value
+    await close()
+    try result.get()
+  }
+
+  func waitUntil(_ isReached: (StatusReport) throws -> Bool) async throws {
+    while try !isReached(await loop.status()) {
+      try Task.checkCancellation()
+      await Task.yield()
+    }
+  }
+
+  func close() async { await server.close() }
+
+  private func work(_ outcome: (WorkerID) -> JobOutcome) async throws {
+    let workers = [alice, bob, carol]
+    for worker in workers {
+      await loop.connect(worker) { [unowned self] message in
+        mail.withLock { $0[worker, default: []].append(message) }
+      }
+    }
+    try? await waitUntil { $0.jobs.waiting > 0 }
+    var sequence: UInt64 = 0
+    while !Task.isCancelled {
+      for worker in workers {
+        sequence += 1
+        let heartbeat = Heartbeat(
+          sequence: sequence, holding: [], credit: 1, busyMilliseconds: 0, training: nil,
+          trainingStatus: nil)
+        try await loop.handle(.received(.heartbeat(heartbeat), from: worker))
+        for message in mail.withLock({ $0.removeValue(forKey: worker) }) ?? [] {
+          guard let reply = try reply(to: message, as: worker, outcome(worker)) else { continue }
+          try await loop.handle(.received(reply, from: worker))
+        }
+      }
+    }
+  }
+
+  private func reply(to message: CoordinatorMessage, as worker: WorkerID, _ outcome: JobOutcome)
+    throws -> WorkerMessage?
+  {
+    if case .assign(let assignments) = message {
+      return .reports(assignments.map { JobReport($0, outcome) })
+    }
+    guard message == .helloWanted else { return nil }
+    return .hello(
+      WorkerHello(
+        protocolVersion: protocolVersion, worker: worker, threads: 1, memoryBytes: 1,
+        kernelSet: "k", peerEndpoint: "tcp://\(worker.name):1",
+        peerPublicKey: try CurveKeyPair.generate().publicKey, models: []))
+  }
+}
+
+@Suite("The coordinator's loop, as a recipe's cluster,", .timeLimit(.minutes(1)))
+struct RecipeHostingTests {
+  private struct Broken: Error {}
+
+  private static let plan = TrainingPlan(
+    training: .pretraining, model: digest(1), dataset: digest(2),
+    arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 0), stepsTotal: 1,
+    checkpoint: nil)
+
+  /// Alice's wrong answer to the first question, which nobody has checked.
+  private var wrongAnswer: [Change] {
+    let job = Job(
+      id: JobID(1), label: array[0], address: Digest(of: question(0)),
+      request: .generation(question(0)))
+    let report = JobReport(
+      job: job.id, attempt: 1, address: job.address, outcome: .success(testResult("wrong")))
+    return [
+      .jobsCreated([job]), .leased(job.id, attempt: 1, to: alice), .accepted(report, from: alice),
+    ]
+  }
+
+  @Test(
+    "runs the recipe from the top after a retraction, whichever error that has caused",
+    arguments: [false, true])
+  func retraction(hidesError: Bool) async throws {
+    let host = try Host(stored: wrongAnswer)
+    let decided = Mutex<[String?]>([])
+    try await host.run { run in
+      let first = try await run.phase(RunPhase("first")) {
+        try await run.ask(Requests(array, count: 1, request: question))
+        return try run.store.result(of: array[0])?.text
+      }
+      decided.withLock { $0.append(first) }
+      do {
+        try await run.phase(work) {
+          try await run.ask(Requests(array, count: 2, request: question))
+        }
+      } catch  where hidesError {
+        throw Broken()
+      }
+    } outcome: { worker in
+      .success(testResult(worker == alice ? "wrong" : "right"))
+    }
+    #expect(decided.withLock { $0 } == ["wrong", "right"])
+    #expect(try host.store.results(of: array).mapValues(\.text) == [0: "right", 1: "right"])
+    #expect(try Array(host.store.faultyWorkers().keys) == ["alice"])
+  }
+
+  @Test("passes on the recipe's own error")
+  func ownError() async throws {
+    let host = try Host()
+    await #expect(throws: Broken.self) { try await host.loop.run { _ in throw Broken() } }
+    await host.close()
+  }
+
+  @Test("throws the state machine's failure into the waiting recipe")
+  func failure() async throws {
+    let failure = await #expect(throws: RunFailure.self) {
+      try await Host().run { run in
+        try await run.phase(work) {
+          try await run.ask(Requests(array, count: 9, request: question))
+        }
+      } outcome: { _ in
+        .failure(.modelUnusable(digest(1), "it is broken"))
+      }
+    }
+    #expect(failure?.description.contains("it is broken") == true)
+  }
+
+  @Test("ends a waiting recipe when it is cancelled, and keeps its work", arguments: [false, true])
+  func cancellation(isTraining: Bool) async throws {
+    let host = try Host()
+    let running = Task {
+      try await host.loop.run { run in
+        try await run.phase(work) {
+          if isTraining { _ = try await run.train(.pretraining) { Self.plan } }
+          try await run.ask(Requests(array, count: 1, request: question))
+        }
+      }
+    }
+    try await host.waitUntil { try $0.jobs.waiting > 0 || !host.store.trainings().isEmpty }
+    running.cancel()
+    await #expect(throws: CancellationError.self) { try await running.value }
+    let stored = try host.store.restore()
+    #expect(stored.phase == work && (isTraining ? stored.trainings.count : stored.jobs.count) == 1)
+    #expect(try host.store.decision(work.name) as Bool? == nil)
+    await host.close()
+  }
+}

@@ -1,0 +1,226 @@
+import ClusterFixtures
+import ComdDistillation
+import ComdDomain
+import Foundation
+import Logging
+import ComdSettings
+import ComdStore
+import TestSupport
+import Testing
+
+@testable import ComdCoordinatorRuntime
+@testable import ComdRecipes
+
+@Suite("Input validation")
+struct InputCheckTests {
+  private func read(
+    _ cluster: TinyCluster, _ change: (inout RunSettings) -> Void = { _ in }
+  ) throws -> (report: InputReport, trial: TrialInputs?) {
+    var settings = try RunSettings.load(file: cluster.config)
+    change(&settings)
+    let said = SaidLines()
+    let check = try InputCheck(
+      settings, runFolder: cluster.folder + "/check",
+      log: Logger(label: "test") { _ in said.handler })
+    defer { try? check.close() }
+    return try check.read()
+  }
+
+  /// Appends records to a JSON array.
+  private func add(_ records: String, to file: String) throws {
+    let text = try String(contentsOfFile: file, encoding: .utf8)
+    let end = try #require(text.lastIndex(of: "]"))
+    try Data((text[..<end] + "," + records + "]").utf8).write(to: URL(filePath: file))
+  }
+
+  @Test("reports the skipped records with reasons, and the training data")
+  func report() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    let long = String(repeating: "how many red ", count: 200)
+    try add(
+      """
+      {"image": "lost.png", "question": "how many red"},
+      {"image": "run-00000.png", "question": "\(long)"}
+      """, to: cluster.folder + "/instructions.json")
+    let (report, trial) = try read(cluster)
+    #expect(report.problems == [] && trial != nil)
+    #expect(report.questions == 8 && report.images > 4 && report.contextLength == 256)
+    let instructions = try #require(report.sources.first)
+    #expect(instructions.skipped == 2)
+    #expect(instructions.reasons == ["the picture is missing": 1, "too long": 1])
+    #expect(instructions.examples.contains { $0.contains("lost.png") })
+    #expect(report.trainings.map(\.name) == ["stage 1", "iteration 1"])
+    #expect(report.trainings.last?.samples == 4 && report.trainings.last?.steps == 1)
+    #expect(report.imageEdges?.most == 48)
+    #expect(try #require(report.questionTokens).least > 9)
+  }
+
+  @Test("gives two evaluation sets of one kind different names")
+  func names() throws {
+    let cluster = try TinyCluster()
+    defer { cluster.remove() }
+    let (report, _) = try read(cluster) { $0.evaluate += $0.evaluate }
+    let names = report.sources.map(\.name).filter { $0.hasPrefix("exact") }
+    #expect(names == ["exact-match", "exact-match-2"])
+    var settings = try RunSettings.load(file: cluster.config)
+    (settings.evaluate[0].name, settings.evaluate[0].path) = (.table, "/data/held-out.tsv")
+    #expect(settings.evaluationTitles == ["held-out-2"], "the validation set has that name")
+  }
+
+  @Test("rejects a validation set of more than half the instructions")
+  func validation() throws {
+    let cluster = try TinyCluster()
+    defer { cluster.remove() }
+    let (half, _) = try read(cluster) { $0.data.validationSize = 6 }
+    #expect(half.problems.isEmpty && half.questions == 6 && half.validation == 6)
+    let (more, _) = try read(cluster) { $0.data.validationSize = 7 }
+    #expect(more.problems.contains { $0.contains("data.validation_size: 7 of 12 instructions") })
+  }
+
+  @Test("reports all blocking problems at once")
+  func problems() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    try FileManager.default.removeItem(atPath: cluster.folder + "/teacher/tokenizer.json")
+    try Data("{".utf8).write(to: URL(filePath: cluster.folder + "/captions.json"))
+    let (report, trial) = try read(cluster)
+    #expect(report.problems.count == 2 && trial == nil)
+    #expect(report.problems.contains { $0.contains("models.teacher") && $0.contains("tokenizer") })
+    #expect(report.problems.contains { $0.contains("captions.json") })
+    // The remaining statistics are still reported.
+    #expect(report.questions == 8)
+  }
+
+  @Test("reports too many invalid records, with the path of their list")
+  func tooMany() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let lost = (0..<11).map { #"{"image": "lost-\#($0).png", "question": "how many red"}"# }
+    try add(lost.joined(separator: ",\n"), to: cluster.folder + "/instructions.json")
+    let report = try read(cluster).report
+    #expect(report.problems.count == 1 && report.sources.first?.skipped == 11)
+    #expect(report.problems.first?.contains("data.max_invalid_fraction") == true)
+    #expect(report.problems.first?.contains("check/skipped/instructions.json") == true)
+    #expect(try read(cluster) { $0.reading.badRecords = 1 }.report.problems == [])
+  }
+
+  @Test("reports only once that a model cannot process images")
+  func blind() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    try FileManager.default.removeItem(
+      atPath: cluster.folder + "/student/preprocessor_config.json")
+    let report = try read(cluster).report
+    #expect(report.problems.count == 1)
+    #expect(report.problems.first?.contains("preprocessor_config.json is missing") == true)
+    #expect(report.questions == 8)
+  }
+
+  @Test("allows changing the settings until the run has started")
+  func otherSettings() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    _ = try read(cluster)
+    let folder = cluster.folder + "/check"
+    let other = try read(cluster) { $0.method.iterations += 1 }
+    #expect(other.report.problems == [])
+
+    let store = try RunStore(folder: folder)
+    try store.fixInputs([])
+    store.close()
+    let error = #expect(throws: PreparationError.self) { try read(cluster) }
+    #expect(error?.description.contains("other settings under method:") == true)
+    #expect(try read(cluster) { $0.method.iterations += 1 }.report.problems == [])
+  }
+
+  @Test("allows a started run to move to another folder, but not to change its models")
+  func moved() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    _ = try read(cluster)
+    let store = try RunStore(folder: cluster.folder + "/check")
+    try store.fixInputs([])
+    store.close()
+
+    let elsewhere = cluster.folder + "/elsewhere"
+    try FileManager.default.createDirectory(
+      atPath: elsewhere, withIntermediateDirectories: true)
+    for name in ["teacher", "student"] {
+      try FileManager.default.copyItem(
+        atPath: "\(cluster.folder)/\(name)", toPath: "\(elsewhere)/\(name)")
+    }
+    let moved = try read(cluster) {
+      $0.models.teacher.path = elsewhere + "/teacher"
+      $0.models.student.path = elsewhere + "/student"
+    }
+    #expect(moved.report.problems == [])
+    let swapped = try read(cluster) { $0.models.teacher.path = elsewhere + "/student" }
+    #expect(swapped.report.problems.first?.contains("is not the teacher with which") == true)
+  }
+
+  @Test("writes a subset of the inputs for a trial run")
+  func trial() throws {
+    let cluster = try TinyCluster(instructions: 8)
+    defer { cluster.remove() }
+    let settings = try RunSettings.load(file: cluster.config)
+    let check = try InputCheck(
+      settings, runFolder: cluster.folder + "/check",
+      log: Logger(label: "test"))
+    defer { try? check.close() }
+    let inputs = try #require(try check.read().trial)
+    let small = try check.writeTrial(
+      inputs, instructions: 3, conversations: 2, to: cluster.folder + "/trial")
+    let other = try InputCheck(
+      small, runFolder: cluster.folder + "/second", log: Logger(label: "test"))
+    defer { try? other.close() }
+    let report = try other.read().report
+    #expect(report.problems == [] && report.questions == 3)
+    #expect(report.trainings.first?.samples == 2)
+  }
+
+  @Test("warns once if the run has too few steps, and not about those of its trial run")
+  func fewSteps() async throws {
+    let run = try MemoryRun(TinyInputs(instructions: 4))
+    let said = run.said
+    let check = try InputCheck(
+      run.settings, runFolder: run.inputs.folder + "/check",
+      log: Logger(label: "test") { _ in said.handler })
+    defer { try? check.close() }
+    let inputs = try #require(try check.read().trial)
+    var warnings: Int { said.lines.count { $0.contains("too few to learn from") } }
+    #expect(warnings == 1)
+
+    run.settings = try check.writeTrial(
+      inputs, instructions: 2, conversations: 0, to: run.inputs.folder + "/trial")
+    try await run.finish()
+    #expect(warnings == 1)
+  }
+
+  @Test("accepts the real datasets", .needs(.data))
+  func real() throws {
+    let data = try Provision.data.path()
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let questions = try read(cluster) { settings in
+      settings.data = DataSettings(
+        instructions: data + "/scienceqa/test_4241.jsonl", images: data + "/scienceqa")
+      settings.reading.badRecords = 1
+      settings.evaluate = [EvaluationSettings(name: .scienceQA, path: data + "/scienceqa")]
+    }.report
+    #expect(questions.problems == [] && questions.images == 2_017)
+    // The tiny models have a context of 256 tokens.
+    #expect(questions.sources.flatMap(\.reasons.keys).allSatisfy { $0 == "too long" })
+    let other = try TinyCluster(instructions: 2)
+    defer { other.remove() }
+    try Data(#"[{"question": "how many red"}]"#.utf8)
+      .write(to: URL(filePath: other.folder + "/instructions.json"))
+    let captions = try read(other) { settings in
+      settings.data.images = data + "/flickr8k_1000/images"
+      settings.data.captions = data + "/flickr8k_1000/captions.txt"
+      settings.evaluate = []
+    }.report
+    #expect(captions.problems == [] && captions.sources.allSatisfy { $0.skipped == 0 })
+    #expect(captions.images > 900)
+  }
+}

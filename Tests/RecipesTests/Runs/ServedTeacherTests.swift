@@ -1,0 +1,149 @@
+import ClusterFixtures
+import Foundation
+import Logging
+import ComdSettings
+import ComdStore
+import TestSupport
+import Testing
+import ComdTransport
+
+@testable import ComdCoordinatorRuntime
+@testable import ComdRecipes
+
+/// A cluster whose teacher is an endpoint that costs 7 per answer.
+private func cluster(_ server: ScriptedServer) throws -> TinyCluster {
+  let cluster = try TinyCluster()
+  let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
+    .replacing(
+      "{ path: teacher, chat_template: plain, precision: f32 }",
+      with: """
+        { endpoint: "\(server.url)", model: m, max_concurrency: 1, \
+        price: { input: 1e6, output: 0 } }
+        """
+    )
+    .replacing(", captions: captions.json", with: "")
+    .split(separator: "\n").filter { !$0.hasPrefix("pretrain:") && !$0.hasPrefix("evaluate:") }
+  try Data(text.joined(separator: "\n").utf8).write(to: URL(filePath: cluster.config))
+  return cluster
+}
+
+/// A coordinator without workers.
+private func run(_ cluster: TinyCluster, budget: Double) async throws {
+  var settings = try RunSettings.load(file: cluster.config)
+  settings.budget = budget
+  let folder = cluster.folder + "/run"
+  let ring = try KeyRing.make(
+    folder: folder + "/keys", workers: [], control: "tcp://127.0.0.1:1",
+    bulk: "tcp://127.0.0.1:1")
+  var log = Logger(label: "coordinator")
+  log.logLevel = .critical
+  let coordinator = CoordinatorService(
+    settings: settings, runFolder: folder, keysFolder: ring.folder, log: log
+  ) { [settings, log] in try DistillationProgram(settings, in: $0, log: log) }
+  _ = try await coordinator.run(onListening: { _, _ in })
+}
+
+@Suite("A run whose teacher is an endpoint", .timeLimit(.minutes(5)))
+struct ServedTeacherTests {
+  @Test("stops at the budget, and resumes with a higher one without repeating requests")
+  func budget() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("3")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    for _ in 0..<2 {
+      await #expect(throws: Budget.End.self) { try await run(cluster, budget: 50) }
+      #expect(server.requests.count == 7, "each costs 7, the probes too")
+      guard case .failed(let reason) = state(cluster) else {
+        Issue.record("\(state(cluster))")
+        return
+      }
+      #expect(reason.contains("budget"))
+    }
+    let further = Task { try await run(cluster, budget: 1000) }
+    while server.questions.count < 12 { try await Task.sleep(for: .milliseconds(20)) }
+    further.cancel()
+    _ = try await further.value
+    #expect(Set(server.questions).count == 12 && server.questions.count == 12)
+    #expect(state(cluster) == .stopped)
+  }
+
+  private func state(_ cluster: TinyCluster) -> OfflineState {
+    OfflineState(RunFolder(path: cluster.folder + "/run"))
+  }
+
+  @Test("starts even if the teacher spends the probe's one token on reasoning")
+  func thinking() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("<think>", finish: "length")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    let settings = try RunSettings.load(file: cluster.config)
+    let budget = Budget(settings, store: try RunStore(folder: cluster.folder + "/run"))
+    let services = try ModelServices(settings, budget: budget, log: Logger(label: "test")) { _ in []
+    }
+    try await services.check(settings, Logger(label: "test"))
+    #expect(server.requests.count == 1)
+  }
+
+  @Test(
+    "aborts at startup if the endpoint rejects all requests, and names the address",
+    arguments: [
+      ScriptedServer.Response.json("<html>Chat</html>"), .json("{}", status: 401),
+      .json(#"{"detail": "Not Found"}"#, status: 404),
+      .json(#"{"error": "no model m"}"#, status: 400),
+    ])
+  func hopeless(reply: ScriptedServer.Response) async throws {
+    let server = try ScriptedServer { _, _ in reply }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect {
+      try await run(cluster, budget: 1000)
+    } throws: { error in
+      "\(error)".contains("http://127.0.0.1:\(server.port)/v1/chat/completions: ")
+    }
+    #expect(server.requests.count == 2)
+  }
+
+  @Test("aborts at startup if the run has images and the endpoint rejects them")
+  func blind() async throws {
+    let server = try ScriptedServer { _, body in
+      body.contains("image_url")
+        ? .json(#"{"error": {"message": "no mmproj"}}"#, status: 500) : .json(completion("3"))
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect {
+      try await run(cluster, budget: 1000)
+    } throws: { error in
+      "\(error)".contains("with an image") && "\(error)".contains("no mmproj")
+    }
+    #expect(server.questions.isEmpty)
+  }
+
+  @Test("aborts at startup if there is a budget and the endpoint reports no usage")
+  func uncounted() async throws {
+    let server = try ScriptedServer { _, _ in
+      .json(#"{"choices": [{"message": {"content": "3"}}]}"#)
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
+    #expect(server.questions.isEmpty)
+  }
+
+  @Test("stops at its budget, pricing replies without usage like the most expensive one")
+  func someUncounted() async throws {
+    let server = try ScriptedServer { number, _ in
+      .json(number < 4 ? completion("3") : #"{"choices": [{"message": {"content": "3"}}]}"#)
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 50) }
+    #expect(server.requests.count == 7)
+  }
+}

@@ -1,0 +1,111 @@
+import ClusterFixtures
+import ComdBlobStore
+import ComdDomain
+import ComdFormats
+import ComdSettings
+import Foundation
+import TestSupport
+
+/// The files and settings of a small run, in a temporary folder. Its models are never run.
+///
+/// Image `n` is `own/n.png`, and instruction `n + 1` is "question n" about it.
+final class TinyInputs: Sendable {
+  let settings: RunSettings
+  private let models: TinyCluster
+
+  var folder: String { models.folder }
+
+  /// Inputs for competitive distillation.
+  ///
+  /// - Parameters:
+  ///   - data: further keys of that section, each followed by a comma.
+  ///   - method: the keys of that section.
+  ///   - extra: further sections. `benchmark.jsonl` and `captions.json` may be named.
+  convenience init(
+    instructions: Int, data: String = "", method: String = "iterations: 1", extra: String = ""
+  ) throws {
+    try self.init(
+      images: instructions, student: Self.vlm,
+      """
+      data: { \(data) instructions: own.json, images: own }
+      method: { \(method) }
+      \(extra)
+      """)
+    let records = (0..<instructions).map { ["image": "\($0).png", "question": "question \($0)"] }
+    try JSONEncoder().encode(records).write(to: URL(filePath: folder + "/own.json"))
+  }
+
+  /// Inputs without instructions, so that the teacher has to write them.
+  convenience init(bootstrapping images: Int, perImage: Int, method: String = "iterations: 1")
+    throws
+  {
+    try self.init(
+      images: images, student: Self.vlm,
+      """
+      data: { instructions: written.json, images: own, instructions_per_image: \(perImage) }
+      method: { \(method) }
+      """)
+  }
+
+  /// Inputs for a task with two choices. It is not calibrated, because drawing the images for that
+  /// takes longer than the run.
+  ///
+  /// - Parameter task: further keys of that section.
+  convenience init(
+    images: Int, isClassifier: Bool, task: String, method: String = "iterations: 1",
+    extra: String = ""
+  ) throws {
+    let encoder = fixture("Transformer/encoders/dinov2")
+    try self.init(
+      images: images,
+      student: isClassifier ? "{ encoder: [\"\(encoder):8\", \"\(encoder):20\"] }" : Self.vlm,
+      """
+      data: { images: own }
+      task: { prompt: which, choices: [sand, water], group_by: none, calibration: false, \(task) }
+      method: { \(method) }
+      \(extra)
+      """)
+  }
+
+  private static let vlm = "{ path: student, chat_template: plain }"
+
+  private init(images: Int, student: String, _ sections: String)
+    throws
+  {
+    let models = try TinyCluster(instructions: 2)
+    func write(_ bytes: some Sequence<UInt8>, _ name: String) throws {
+      try Data(bytes).write(to: URL(filePath: "\(models.folder)/\(name)"))
+    }
+    try FileManager.default.createDirectory(
+      atPath: models.folder + "/own", withIntermediateDirectories: true)
+    for number in 0..<images { try write(Self.png(number), "own/\(number).png") }
+    // The settings require this file, which the caller may fill.
+    try write("[]".utf8, "own.json")
+    let captions = (0..<3).map { ["image": "\($0).png", "caption": "a red circle"] }
+    try write(JSONEncoder().encode(captions), "captions.json")
+    let benchmark = (0..<2).map {
+      #"{"id": "\#($0)", "image": "images/run-00000.png", "question": "\#($0): yes or no", "#
+        + #""answer": "yes"}"#
+    }
+    try write(benchmark.joined(separator: "\n").utf8, "benchmark.jsonl")
+    let config = """
+      models:
+        teacher: { path: teacher, chat_template: plain }
+        student: \(student)
+      \(sections)
+      """
+    try write(config.utf8, "cluster.yaml")
+    self.models = models
+    settings = try RunSettings.load(file: models.config)
+  }
+
+  deinit { models.remove() }
+
+  /// Noise, so that no image resembles another.
+  static func png(_ number: Int) -> [UInt8] {
+    var random = SeededRandom(seed: UInt64(number), "pixels")
+    return Image(width: 4, height: 4, pixels: (0..<48).map { _ in UInt8(random.below(256)) }).png()
+  }
+
+  static func image(_ number: Int) -> Digest { Digest(hashing: png(number)) }
+}

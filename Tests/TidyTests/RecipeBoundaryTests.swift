@@ -1,0 +1,54 @@
+import Foundation
+import TestSupport
+import Testing
+
+@Suite("The boundary between the recipes and the coordinator")
+struct RecipeBoundaryTests {
+  /// The coordinator's files, apart from its pages and reports, which may display any method.
+  private let coordinatorFiles: [TidyTests.SourceFile]
+
+  init() throws {
+    let displays = ["Sources/Coordinator/Dashboard/", "Sources/Coordinator/Store/Records/"]
+    coordinatorFiles = try TidyTests.files("Sources/Coordinator", endings: [".swift"])
+      .filter { file in !displays.contains(where: file.path.hasPrefix) }
+    try #require(coordinatorFiles.count > 50)
+  }
+
+  private func isComment(_ line: Substring) -> Bool { line.drop { $0 == " " }.hasPrefix("//") }
+
+  @Test("leaves the paper's loop in one function of at most 80 lines, without its comments")
+  func paperLoop() throws {
+    let files = try TidyTests.files("Sources/Recipes", endings: ["CompetitiveRecipe.swift"])
+    let lines = try #require(files.first).lines
+    let start = try #require(lines.firstIndex { $0.hasPrefix("func competitiveDistillation(") })
+    let end = try #require(lines[start...].firstIndex(of: "}"))
+    #expect(lines[start...end].count { !isComment($0) } <= 80)
+  }
+
+  @Test("keeps the modules of the methods out of the coordinator")
+  func imports() {
+    let methods: Set<Substring> = [
+      "ComdRecipes", "ComdDistillation", "ComdTasks", "ComdProbing", "ComdEvaluation",
+    ]
+    for file in coordinatorFiles {
+      #expect(methods.isDisjoint(with: TidyTests.imports(of: file)), "\(file.path)")
+    }
+  }
+
+  @Test("keeps the names of the methods' models and recipes out of the coordinator's code")
+  func names() throws {
+    // `JudgeScores` is a field of every result, which the store has to encode. The status has a
+    // count `judged`, which a recipe sets and the coordinator only passes on.
+    let pattern = try NSRegularExpression(
+      pattern: "judg(?!eScores|ed)|augment|classifier|competitive|distill|TaskRecipe",
+      options: .caseInsensitive)
+    for file in coordinatorFiles {
+      for (number, line) in file.lines.enumerated() where !isComment(line) {
+        let range = NSRange(0..<line.utf16.count)
+        if pattern.firstMatch(in: String(line), range: range) != nil {
+          Issue.record("\(file.path):\(number + 1): \(line)")
+        }
+      }
+    }
+  }
+}
