@@ -1,28 +1,55 @@
 """Distill a large vision-language model into a small one.
 
-`load` returns a student to call on images. Each other function runs the `comd` command of the
-same name, relays its progress to `sys.stderr`, and returns its JSON output. Further keyword
-arguments are that command's options:
-`max_teacher_requests=500` is `--max-teacher-requests 500`, and `no_calibration=True` is
-`--no-calibration`.
+`run` trains a student, and `load` returns it with the methods of a scikit-learn classifier. `label`
+labels many images with few requests to the teacher.
+
+`run`, `label`, `predict` and `report` run the `comd` command of the same name, and relay its
+progress to `sys.stderr`. Their keyword arguments are that command's options:
+`max_teacher_requests=500` is `--max-teacher-requests 500`.
 """
 
-from comd._commands import predict, preview, report, run
-from comd._datasets import DatasetError, ExportedDataset, export_dataset
-from comd._process import ComdError, executable
-from comd._results import Prediction, Report
-from comd._student import ImageError, Student, load
+from comd._commands import label, predict, preview, report, run
+from comd._datasets import ExportedDataset, export_dataset
+from comd._errors import ComdError, DatasetError, ImageError, ImageWarning
+from comd._evaluation import ClassMetrics, Evaluation
+from comd._options import (
+    EndpointOptions,
+    InferenceOptions,
+    LabelOptions,
+    LoadOptions,
+    PredictOptions,
+    RunOptions,
+    TaskOptions,
+    TrainingOptions,
+)
+from comd._process import executable
+from comd._results import Labeling, Prediction, Report
+from comd._server import load
+from comd._student import Student
 
 __all__ = [
+    "ClassMetrics",
     "ComdError",
     "DatasetError",
+    "EndpointOptions",
+    "Evaluation",
     "ExportedDataset",
     "ImageError",
+    "ImageWarning",
+    "InferenceOptions",
+    "LabelOptions",
+    "Labeling",
+    "LoadOptions",
+    "PredictOptions",
     "Prediction",
     "Report",
+    "RunOptions",
     "Student",
+    "TaskOptions",
+    "TrainingOptions",
     "executable",
     "export_dataset",
+    "label",
     "load",
     "predict",
     "preview",

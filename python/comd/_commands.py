@@ -2,129 +2,189 @@
 
 from __future__ import annotations
 
-import hashlib
+import contextlib
 import json
 import os
-import stat
+import shutil
 import tempfile
-import warnings
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
-from comd._datasets import DatasetError, ExportedDataset, export_dataset, row_of
-from comd._folders import is_dataset
-from comd._process import call, flags
-from comd._results import Prediction, Report
+from comd._datasets import saved_images
+from comd._errors import ComdError, DatasetError, warn
+from comd._images import StrPath
+from comd._inputs import (
+    Images,
+    ImagesKind,
+    Inputs,
+    Labels,
+    Schema,
+    kind_of,
+    prepare_inputs,
+    schema_file,
+)
+from comd._options import LabelOptions, PredictOptions, RunOptions, flags, require_known
+from comd._process import call
+from comd._results import Labeling, Prediction, Report
 
 if TYPE_CHECKING:
-    from datasets import Dataset, IterableDataset
-
-StrPath = str | os.PathLike[str]
+    from typing_extensions import Unpack
 
 
 def run(
     *,
     teacher: StrPath | None = None,
-    images: StrPath | Dataset | IterableDataset | None = None,
+    images: Images | None = None,
     prompt: str | None = None,
-    choices: Sequence[str] | None = None,
-    schema: StrPath | Mapping[str, Any] | None = None,
+    choices: Iterable[str] | None = None,
+    schema: Schema | None = None,
+    labels: Labels | None = None,
     label_column: str | None = None,
     dir: StrPath = "runs/first",
-    **options: Any,
+    **options: Unpack[RunOptions],
 ) -> Report:
     """Trains a student. After an interruption, the same call resumes the run.
 
     Args:
         teacher: a model folder, GGUF file, Hub ID or OpenAI-compatible URL.
-        images: a folder of images; or a dataset, Parquet file or folder of Parquet files with one
-            image per row, which is exported to `dir/dataset`.
+        images: a folder of images; many images, as `Student` takes them; or a dataset, Parquet file
+            or folder of Parquet files with one image per row. All but a folder of images are copied
+            to `dir/dataset`.
         prompt: what is asked about every image. Without it, the run is open-ended.
         choices: the allowed answers.
         schema: a JSON Schema for the answers, or its file.
+        labels: human labels. For a list of images, this has a label or None for each of them. For
+            a folder or a dataset, it is a file or folder of labels, or a list of those.
         label_column: the dataset's column of human labels. Rows may have none.
         dir: the run's folder.
-        **options: other options of `comd run`, such as `student`, `labels` or `config`.
+        **options: see `RunOptions`, for example `student`, `max_teacher_requests` or `config`.
 
     Raises:
         ComdError: the options are invalid, or the run failed.
-        DatasetError: the dataset does not have one image per row, or lacks `label_column`.
+        DatasetError: the images are not those that the run has started with; or a dataset does not
+            have one image per row, or lacks `label_column`.
     """
+    require_known(options, RunOptions)
     folder = Path(dir).expanduser()
-    options |= task_options(prompt, choices, schema, folder)
-    if images is not None and is_dataset(images):
-        folder.mkdir(0o700, parents=True, exist_ok=True)
-        require_plain(folder / "dataset")
-        exported = export_images(images, folder / "dataset")
-        has_types, images = getattr(images, "features", True), exported.images
-        if label_column:
-            labels = (record.get(label_column) for record in json_lines(exported.records))
-            if not has_types and any(type(label) is int for label in labels):
-                warnings.warn(
-                    "the dataset has no features, so its labels are taken as numbers; to keep the "
-                    "names of classes, pass `features=` to `map`",
-                    stacklevel=2,
-                )
-            # Files of labels come later, so that they correct the column.
-            files = options.get("labels")
-            others = files if isinstance(files, list | tuple) else [files]
-            options["labels"] = [write_labels(exported, label_column), *others]
-    elif label_column:
-        raise DatasetError("label_column needs a dataset as images; for a folder, pass labels=FILE")
-    options |= {"teacher": teacher, "images": images, "dir": folder}
-    return Report(json.loads(call("run", "--json", *flags(options))))
+    task = task_flags(prompt, choices, schema, folder)
+    with training_inputs(images, labels, label_column, folder, options) as inputs:
+        return Report(train("run", teacher, inputs, task, folder, options))
 
 
-def preview(**options: Any) -> dict[str, Any]:
+def preview(
+    *,
+    teacher: StrPath | None = None,
+    images: Images | None = None,
+    prompt: str | None = None,
+    choices: Iterable[str] | None = None,
+    schema: Schema | None = None,
+    labels: Labels | None = None,
+    label_column: str | None = None,
+    dir: StrPath = "runs/first",
+    **options: Unpack[RunOptions],
+) -> dict[str, Any]:
     """Returns the teacher's answers for 20 images and a forecast. Takes the arguments of `run`."""
-    return run(**options, preview=True).data
+    require_known(options, RunOptions)
+    folder = Path(dir).expanduser()
+    task = task_flags(prompt, choices, schema, folder)
+    with training_inputs(images, labels, label_column, folder, options) as inputs:
+        return train("run", teacher, inputs, task, folder, {**options, "preview": True})
+
+
+def label(
+    *,
+    teacher: StrPath,
+    images: Images,
+    prompt: str,
+    out: StrPath,
+    choices: Iterable[str] | None = None,
+    schema: Schema | None = None,
+    agreement: float | None = None,
+    recall: Mapping[str, float] | None = None,
+    labels: Labels | None = None,
+    label_column: str | None = None,
+    dir: StrPath | None = None,
+    **options: Unpack[LabelOptions],
+) -> Labeling:
+    """Labels every image, at a certified agreement with the teacher and with few requests to it.
+
+    The same call resumes after an interruption, with a higher limit, or with further images at the
+    end of a list. The arguments that are not described here are those of `run`.
+
+    Args:
+        out: the JSON Lines file to write.
+        agreement: the fraction of the images on which the teacher has to agree; 0.95 by default.
+        recall: for rare classes, the fraction that has to be found, such as `{"glass": 0.9}`.
+        dir: the run's folder. By default, it is beside `out`, and ends in `.run`.
+        **options: see `LabelOptions`, for example `teacher_price` and `budget`.
+
+    Returns:
+        An answer for every image, even if a limit has ended the requests: check `is_met`.
+
+    Raises:
+        ComdError: the options are invalid, or the run failed.
+        DatasetError: as for `run`.
+    """
+    require_known(options, LabelOptions)
+    file = Path(out).expanduser()
+    if file.suffix.lower() == ".csv":
+        raise ValueError(
+            "`out` is written as JSON Lines: use a name such as labels.jsonl, and get a table "
+            "from `pandas.DataFrame(result.predictions)`"
+        )
+    folder = labeling_folder(file, images) if dir is None else Path(dir).expanduser()
+    task = task_flags(prompt, choices, schema, folder)
+    with training_inputs(images, labels, label_column, folder, options) as inputs:
+        all_options = {**options, "out": file, "agreement": agreement, "recall": recall}
+        summary = train("label", teacher, inputs, task, folder, all_options)
+    return Labeling(inputs.predictions(file), summary)
 
 
 def predict(
     model: StrPath,
-    images: StrPath | Dataset | IterableDataset,
+    images: Images,
     *,
-    out: StrPath,
+    out: StrPath | None = None,
     prompt: str | None = None,
-    choices: Sequence[str] | None = None,
-    schema: StrPath | Mapping[str, Any] | None = None,
-    **options: Any,
+    choices: Iterable[str] | None = None,
+    schema: Schema | None = None,
+    **options: Unpack[PredictOptions],
 ) -> list[Prediction]:
-    """Answers one prompt for every image. The same call answers only those that are missing.
+    """Answers one prompt for every image.
 
     Args:
         model: a student, which knows its task, or any model or URL together with `prompt`.
-        images: as for `run`. A dataset is exported to the folder `OUT.dataset`.
-        out: the JSON Lines file that keeps the answers.
+        images: as for `run`. A list or a dataset is copied to the folder `OUT.dataset`.
+        out: a JSON Lines file that keeps the answers, so that the same call answers only the images
+            that are missing. Without it, a call that succeeds leaves no file behind.
         prompt: as for `run`, like `choices` and `schema`.
-        **options: other options of `comd predict`, such as `fallback`, `agreement` or `cluster`.
+        **options: see `PredictOptions`, for example `fallback`, `agreement` or `cluster`.
 
     Returns:
-        All answers in `out`, also those of earlier calls, sorted by image. Damaged images are
-        logged and skipped, so join on `image` or `row`, not on the position.
+        For a list or a dataset, one prediction for each image, in their order; that of a failed
+        image has an `error`. For a folder, all answers in `out`, sorted by image; damaged files are
+        logged, and have no prediction.
 
     Raises:
         ComdError: the options are invalid, or no image got an answer.
-        DatasetError: the dataset does not have one image per row, or is not that of `out`.
+        DatasetError: the images are not those of `out`, or a dataset does not have one per row.
     """
-    file, has_rows = Path(out).expanduser(), is_dataset(images)
-    copy = Path(f"{file}.dataset")
-    if has_rows and not copy.exists() and file.exists() and file.stat().st_size:
-        raise DatasetError(
-            f"without {copy}, the answers in {file} cannot be matched to rows: use another `out`"
-        )
-    with tempfile.TemporaryDirectory() as scratch:
-        options |= task_options(prompt, choices, schema, Path(scratch)) | {"out": file}
-        folder = export_images(images, copy).images if has_rows else images
-        call("predict", *flags(options), "--", os.fspath(model), os.fspath(folder))
-    predictions = []
-    for line in json_lines(file):
-        line["row"] = row_of(line["image"]) if has_rows else None
-        # Users add members, such as `label`, to correct a line.
-        known = line.keys() & Prediction.__annotations__.keys()
-        predictions.append(Prediction(**{name: line[name] for name in known}))
-    return sorted(predictions, key=lambda prediction: prediction.image)
+    require_known(options, PredictOptions)
+    with answers_file(out) as file, tempfile.TemporaryDirectory() as scratch:
+        copy = Path(f"{file}.dataset")
+        kind = kind_of(images)
+        if kind is not ImagesKind.FOLDER and is_nonempty(file) and not copy.exists():
+            raise DatasetError(
+                f"without {copy}, the answers in {file} cannot be matched to rows: "
+                "use another `out`"
+            )
+        inputs = prepare_inputs(images, kind, copy)
+        assert inputs.images is not None, "predict needs images"
+        task = task_flags(prompt, choices, schema, Path(scratch))
+        paths = [os.fspath(model), os.fspath(inputs.images)]
+        call("predict", *task, *flags({**options, "out": file}), "--", *paths)
+        return inputs.predictions(file)
 
 
 def report(dir: StrPath = "runs/first") -> Report:
@@ -136,77 +196,90 @@ def report(dir: StrPath = "runs/first") -> Report:
     return Report(json.loads(call("report", "--json", *flags({"dir": dir}))))
 
 
-def task_options(
-    prompt: str | None,
-    choices: Sequence[str] | None,
-    schema: StrPath | Mapping[str, Any] | None,
+@contextlib.contextmanager
+def training_inputs(
+    images: Images | None,
+    labels: Labels | None,
+    label_column: str | None,
     folder: Path,
-) -> dict[str, object]:
-    """Returns the options for a task. A schema that is not a file is written to `folder`."""
-    if choices is not None and not isinstance(choices, str):
-        # The program reads a line of CSV, and keeps a name in quotes as it is.
-        choices = ",".join('"' + str(choice).replace('"', '""') + '"' for choice in choices)
-    if isinstance(schema, Mapping):
-        text = json.dumps(dict(schema), indent=2).encode()
-        # Named by content, so that another schema cannot replace that of a started run.
-        schema = folder / f"schema-{hashlib.sha256(text).hexdigest()[:8]}.json"
-        folder.mkdir(0o700, parents=True, exist_ok=True)
-        require_plain(schema)
-        schema.write_bytes(text)
-    return {"prompt": prompt, "choices": choices, "schema": schema}
+    options: Mapping[str, object],
+) -> Iterator[Inputs]:
+    """Yields the images and labels as files.
 
-
-def require_plain(path: Path) -> None:
-    """Refuses links and pipes at or below a path that is written in a run's folder.
-
-    The folder may be someone else's, and the program checks it only after these files are written.
+    A started run may refuse a longer list, whose further images would then keep the original call
+    from resuming. So a failure removes them. If it had another cause, a rerun copies them again.
     """
-    try:
-        status = path.lstat()
-    except FileNotFoundError:
-        return
-    if stat.S_ISDIR(status.st_mode):
-        for entry in path.iterdir():
-            require_plain(entry)
-    elif not stat.S_ISREG(status.st_mode) or status.st_nlink > 1:
-        raise FileExistsError(
-            f"{path} is a link or a special file, through which comd does not write: delete it"
-        )
-
-
-def export_images(source: StrPath | Dataset | IterableDataset, folder: Path) -> ExportedDataset:
-    """Exports a dataset that has at most one image per row."""
-    exported = export_dataset(source, folder)
-    if not any(exported.images.iterdir()):
+    kind = kind_of(images)
+    if options.get("group_by") == "folder" and kind is not ImagesKind.FOLDER:
         raise DatasetError(
-            "the dataset has no images; convert a column of file paths with "
-            "`cast_column(NAME, datasets.Image())`"
+            'the copy of a list or a dataset does not keep its folders: for group_by="folder", '
+            "pass a folder of images"
         )
-    missing = 0
-    for row, record in enumerate(json_lines(exported.records)):
-        if "images" in record:
-            raise DatasetError(
-                f"row {row} has several images: keep one with `select_columns`, and delete {folder}"
-            )
-        missing += "image" not in record
-    if missing:
-        warnings.warn(f"{missing} rows have no image, and are skipped", stacklevel=3)
-    return exported
+    copy = folder / "dataset"
+    earlier_images = set(saved_images(copy / "images"))
+    inputs = prepare_inputs(images, kind, copy, labels, label_column)
+    try:
+        yield inputs
+    except ComdError:
+        if earlier_images and kind is not ImagesKind.FOLDER:
+            for image in set(saved_images(copy / "images")) - earlier_images:
+                image.unlink()
+        raise
 
 
-def write_labels(exported: ExportedDataset, column: str) -> Path:
-    text = "".join(
-        json.dumps({"image": record["image"], "label": record[column]}) + "\n"
-        for record in json_lines(exported.records)
-        if "image" in record and column in record
-    )
-    if not text:
-        raise DatasetError(f"no row has a value in the column {column!r}")
-    path = exported.records.with_name("labels.jsonl")
-    path.write_text(text)
-    return path
+def task_flags(
+    prompt: str | None, choices: Iterable[str] | None, schema: Schema | None, folder: Path
+) -> list[str]:
+    task = {"prompt": prompt, "choices": choices, "schema": schema_file(schema, folder)}
+    return list(flags(task))
 
 
-def json_lines(path: Path) -> Iterator[dict[str, Any]]:
-    with path.open("rb") as file:
-        yield from (json.loads(line) for line in file if line.strip())
+def train(
+    command: str,
+    teacher: StrPath | None,
+    inputs: Inputs,
+    task: list[str],
+    folder: Path,
+    options: Mapping[str, object],
+) -> dict[str, Any]:
+    """Runs `comd run` or `comd label`, and returns its JSON output."""
+    paths = {"teacher": teacher, "images": inputs.images, "labels": inputs.labels, "dir": folder}
+    output = call(command, "--json", *task, *flags(paths), *flags(options))
+    return cast(dict[str, Any], json.loads(output))
+
+
+def labeling_folder(out: Path, images: Images) -> Path:
+    """Returns the folder that `comd label` would choose, so that either resumes the other's run."""
+    folder = out.with_suffix(".run")
+    if not isinstance(images, str | os.PathLike):
+        return folder
+    root = Path(images).expanduser().resolve()
+    parent = folder.parent.resolve()
+    if not parent.is_relative_to(root):
+        return folder
+    # A run has images of its own, which a listing of `images` skips only in a hidden folder.
+    is_hidden = any(part.startswith(".") for part in (*parent.relative_to(root).parts, folder.name))
+    return folder if is_hidden else folder.with_name("." + folder.name)
+
+
+@contextlib.contextmanager
+def answers_file(out: StrPath | None) -> Iterator[Path]:
+    """Yields `out`, or a temporary file. Answers may be paid for, so a failure keeps those."""
+    if out is not None:
+        yield Path(out).expanduser()
+        return
+    folder = Path(tempfile.mkdtemp(prefix="comd-"))
+    file = folder / "answers.jsonl"
+    try:
+        yield file
+    except BaseException:
+        if is_nonempty(file) or any(folder.glob("*.ledger")):
+            warn(f"any answers so far are kept; to resume, repeat the call with out={str(file)!r}")
+        else:
+            shutil.rmtree(folder)
+        raise
+    shutil.rmtree(folder)
+
+
+def is_nonempty(file: Path) -> bool:
+    return file.exists() and file.stat().st_size > 0

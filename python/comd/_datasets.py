@@ -11,8 +11,11 @@ import os
 import re
 import sys
 import zipfile
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from comd._errors import DatasetError
 
 if TYPE_CHECKING:
     from datasets import Dataset, IterableDataset
@@ -27,16 +30,14 @@ SUFFIXES = {
     rb"(?s)....ftypavi": "avif",
     rb"(?s)....ftyp(he|mif|msf)": "heic",
 }
+UNKNOWN_SUFFIX = "img"
+ROWS_PER_FOLDER = 1000
 # The words by which the Hub recognizes a split in a path.
 SPLITS = {
     "train": {"train", "training"},
     "validation": {"validation", "valid", "val", "dev"},
     "test": {"test", "testing", "eval", "evaluation"},
 }
-
-
-class DatasetError(ValueError):
-    """A dataset cannot be converted; the message says why."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -117,27 +118,47 @@ def images_in(value: Any, origin: str | None) -> list[bytes]:
     return found
 
 
+def suffix_of(content: bytes) -> str | None:
+    """Returns the usual suffix of an image file, or None if its format is unknown."""
+    for signature, suffix in SUFFIXES.items():
+        if re.match(signature, content):
+            return suffix
+    return None
+
+
 def save(content: bytes, folder: Path, number: int, place: int) -> str:
-    suffix = next((name for start, name in SUFFIXES.items() if re.match(start, content)), "img")
-    name = f"{number // 1000:05}/{number:08}-{place}.{suffix}"
+    """Writes the image at a place in the row with this number, and returns its relative path."""
+    stem = f"{number // ROWS_PER_FOLDER:05}/{number:08}-{place}"
+    name = f"{stem}.{suffix_of(content) or UNKNOWN_SUFFIX}"
     path = folder / name
-    if not path.exists():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        partial = folder.with_name("image.partial")
-        partial.write_bytes(content)
-        partial.replace(path)
-    elif path.read_bytes() != content:
-        # Answers are resumed by file name, so a name must keep its image.
+    if path.exists() and path.read_bytes() == content:
+        return name
+    # Answers are resumed by file name, so a row must keep its image, whatever its format is.
+    suffixes = (*SUFFIXES.values(), UNKNOWN_SUFFIX)
+    if any((folder / f"{stem}.{suffix}").exists() for suffix in suffixes):
         raise DatasetError(
-            f"{folder} has the images of another dataset: delete it together "
-            "with any answers about them, or use another path"
+            f"{folder} has the images of another dataset or list, which differs at position "
+            f"{number}: delete it together with any answers about them, or use another path"
         )
+    path.parent.mkdir(parents=True, exist_ok=True)
+    partial = folder.with_name("image.partial")
+    partial.write_bytes(content)
+    partial.replace(path)
     return name
 
 
-def row_of(name: str) -> int:
-    """Returns the index of the row for which `save` chose this name."""
-    return int(Path(name).name.partition("-")[0])
+def saved_images(folder: Path) -> Iterator[Path]:
+    """Yields the files that `save` has written to a folder."""
+    return folder.glob("[0-9]*/[0-9]*")
+
+
+def require_no_other_images(folder: Path, count: int) -> None:
+    """Refuses a folder that has more images than the `count` that were just passed to `save`."""
+    if sum(1 for _ in saved_images(folder)) > count:
+        raise DatasetError(
+            f"{folder} has the images of more rows, from an earlier call: "
+            "pass all of them again, or use another path"
+        )
 
 
 def messages(texts: list[dict[str, str]]) -> list[dict[str, str]]:
@@ -171,10 +192,10 @@ def record(
         elif value is not None and not isinstance(value, bytes):
             written[column] = value
     written.pop("images", None)
-    if images:
-        written["image" if len(images) == 1 else "images"] = (
-            images[0] if len(images) == 1 else images
-        )
+    if len(images) == 1:
+        written["image"] = images[0]
+    elif images:
+        written["images"] = images
     return written
 
 
@@ -229,7 +250,9 @@ def files_of_split(files: list[Path], split: str | None, subset: str | None) -> 
     spellings = next((words for words in SPLITS.values() if wanted in words), set())
     names: list[str | None]
     names = [wanted] if wanted in splits else [name for name in splits if name in spellings]
-    if not names and len(splits) == 1 and (not split or (None in splits and split == "train")):
+    # Files whose names do not tell a split are the training split, as they are on the Hub.
+    is_unnamed_train = split == "train" and None in splits
+    if not names and len(splits) == 1 and (not split or is_unnamed_train):
         names = list(splits)
     if not names:
         found = ", ".join(sorted(name or "(none)" for name in splits))
@@ -292,7 +315,8 @@ def export_dataset(
         import datasets
     except ImportError:
         raise ImportError("run `pip install datasets` first") from None
-    has_transform, origin = False, None
+    has_transform = False
+    origin = None
     if isinstance(source, str | os.PathLike):
         origin = os.fspath(source)
         rows = load(origin, split, subset, datasets)
@@ -314,22 +338,21 @@ def export_dataset(
     folder = Path(out).expanduser()
     exported = ExportedDataset(folder / "images", folder / "records.jsonl")
     exported.images.mkdir(parents=True, exist_ok=True)
-    count = images = 0
+    row_count = 0
+    image_count = 0
     partial = folder / "records.partial"
     with partial.open("w", encoding="utf-8") as file:
-        for count, row in enumerate(itertools.islice(rows, limit), 1):
+        for row in itertools.islice(rows, limit):
             for column, names in classes.items():
                 row[column] = class_names(row.get(column), names)
-            written = record(row, exported.images, count - 1, origin)
-            images += len(written.get("images", ())) or "image" in written
+            written = record(row, exported.images, row_count, origin)
+            row_count += 1
+            image_count += 1 if "image" in written else len(written.get("images", ()))
             print(json.dumps(written, ensure_ascii=False, default=str), file=file)
-            if count % 1000 == 0:
-                print(f"\r{count} records", end="", file=sys.stderr, flush=True)
-    if sum(1 for _ in exported.images.glob("[0-9]*/[0-9]*")) > images:
-        raise DatasetError(
-            f"{exported.images} has the images of more rows, from an earlier export: "
-            "pass all of them again, or use another path"
-        )
+            if row_count % 1000 == 0:
+                print(f"\r{row_count} records", end="", file=sys.stderr, flush=True)
+    require_no_other_images(exported.images, image_count)
     partial.replace(exported.records)
-    print(f"\r{count} records: {exported.records}, images in {exported.images}", file=sys.stderr)
+    summary = f"{row_count} records: {exported.records}, images in {exported.images}"
+    print(f"\r{summary}", file=sys.stderr)
     return exported

@@ -1,11 +1,12 @@
 """Tells a folder of images from a folder of Parquet files."""
 
 import os
-import warnings
 from collections.abc import Iterator
 from pathlib import Path
 
 from comd._datasets import SUFFIXES
+from comd._errors import warn
+from comd._images import StrPath
 
 IMAGE_SUFFIXES = {*SUFFIXES.values(), "jpeg", "jfif", "tiff", "heif"}
 # A Parquet file ends with its metadata, the length of that in four bytes, and "PAR1".
@@ -16,14 +17,12 @@ SCHEMA_BYTES_MAX = 1 << 20
 IMAGE_FIELD = b"\x05bytes"
 
 
-def is_dataset(images: object) -> bool:
-    """Whether this is anything but a folder of images.
+def is_dataset(images: StrPath) -> bool:
+    """Whether this is a Parquet file or a folder of such files, and not a folder of images.
 
     A folder may have both kinds of files: a dataset often comes with a few illustrations, and a
     folder of images with a table of labels. A warning says so if images may be left unused.
     """
-    if not isinstance(images, str | os.PathLike):
-        return True
     path = Path(images).expanduser()
     if not path.is_dir():
         return path.suffix == ".parquet"
@@ -34,18 +33,17 @@ def is_dataset(images: object) -> bool:
     if not image_files:
         return True
     with_images = [table for table in tables if has_image_column(table)]
-    if len(image_files) <= len(tables) or total_bytes(image_files) < total_bytes(with_images):
-        warnings.warn(
+    has_few_images = len(image_files) <= len(tables)
+    if has_few_images or total_bytes(image_files) < total_bytes(with_images):
+        warn(
             f"{path} is read as a dataset of Parquet files, without the {len(image_files)} image "
-            "files beside them; to use those instead, move the Parquet files out of the folder",
-            stacklevel=3,
+            "files beside them; to use those instead, move the Parquet files out of the folder"
         )
         return True
     if with_images:
-        warnings.warn(
+        warn(
             f"{path} is read as a folder of images, without the images in {with_images[0]}; to "
-            "use those instead, pass that file, or a folder that has only Parquet files",
-            stacklevel=3,
+            "use those instead, pass that file, or a folder that has only Parquet files"
         )
     return False
 

@@ -7,22 +7,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO
 
+from comd._errors import ComdError
 
-class ComdError(RuntimeError):
-    """The program failed, with this message.
-
-    Attributes:
-        returncode: 1 for a failure, 2 for invalid options, 130 if it was stopped, or the negated
-            number of the signal that killed it.
-    """
-
-    def __init__(self, message: str, returncode: int = 1) -> None:
-        super().__init__(message)
-        self.returncode = returncode
+# An exception quotes at most this many of the latest errors in the log.
+ERRORS_MAX = 20
 
 
 def executable() -> Path:
@@ -39,27 +31,9 @@ def executable() -> Path:
     raise FileNotFoundError("comd is not on PATH: install the wheel that `make wheel` builds")
 
 
-def flags(options: Mapping[str, object]) -> Iterator[str]:
-    """Spells keyword arguments as options. None and False are omitted, and a dict is JSON."""
-    for name, given in options.items():
-        flag = "--" + name.replace("_", "-")
-        if given is False and name == "calibration":  # the only flag that is on by default
-            yield "--no-calibration"
-        if isinstance(given, list | tuple) and name != "labels":
-            # Of a repeated option, the program would use only the last value.
-            raise TypeError(f"{name} takes one value, written as for {flag}")
-        for value in given if isinstance(given, list | tuple) else [given]:
-            if value is True:
-                yield flag
-            elif isinstance(value, Mapping):
-                yield f"{flag}={json.dumps(dict(value))}"
-            elif value is not None and value is not False:
-                yield f"{flag}={os.fspath(value) if isinstance(value, os.PathLike) else value}"
-
-
 def call(*arguments: str) -> bytes:
     """Runs the program and returns its standard output."""
-    errors: collections.deque[str] = collections.deque(maxlen=20)
+    errors: collections.deque[str] = collections.deque(maxlen=ERRORS_MAX)
     with tempfile.TemporaryFile() as output:
         process = start(arguments, stdin=subprocess.DEVNULL, stdout=output)
         try:
@@ -116,8 +90,10 @@ def parse_log(line: str) -> tuple[str, str]:
     """Returns the level and the message, which may quote a peer, without control characters."""
     try:
         entry = json.loads(line)
-        level, message = entry["level"], entry["message"]
+        level = entry["level"]
+        message = entry["message"]
     except (ValueError, KeyError, TypeError):  # the dynamic loader, or a crash report
-        level, message = "error", line.rstrip()
+        level = "error"
+        message = line.rstrip()
     lines = ("".join(filter(str.isprintable, part)) for part in message.split("\n"))
     return level, "\n  ".join(lines)

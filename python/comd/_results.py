@@ -1,6 +1,9 @@
 """Typed views of the program's JSON output."""
 
+from __future__ import annotations
+
 import dataclasses
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
@@ -10,24 +13,73 @@ class Prediction:
     """The answer about one image. `pandas.DataFrame` takes a list of these.
 
     Attributes:
-        image: the path below the folder of images; from a `Student`, the path or the position.
-        answer: text, a choice, or the parsed document of a schema.
-        source: `student` for a student that answers its own task; otherwise `teacher`.
+        image: the path below the folder of images. For an image of a list, its path or position.
+        answer: text, a choice, or the parsed document of a schema; None if there is no answer.
+        source: `student` for a student that answers its own task, `teacher` for any other model,
+            and `human` for a label that `label` was given; None for a failed image.
         confidence: from 0 to 1. For a student, the probability that the teacher would agree.
         probabilities: of each choice.
         fallback: why the teacher did not answer, although the student was unsure.
         truncated: whether the answer reached the token limit.
-        row: the index of the image's row, if the input was a dataset.
+        row: the image's position, if `predict` or `label` was given a dataset or a list.
+        unanswered: whether `label` kept the student's answer because the teacher gave none.
+        rejected: whether a reviewer found this answer of `label` wrong, and did not correct it.
+        error: why the image has failed, for example because it cannot be decoded.
     """
 
     image: str
-    answer: Any
-    source: Literal["student", "teacher"]
+    answer: Any = None
+    source: Literal["student", "teacher", "human"] | None = None
     confidence: float | None = None
     probabilities: dict[str, float] | None = None
     fallback: Literal["unavailable", "failed", "over-budget"] | None = None
     truncated: bool = False
     row: int | None = None
+    unanswered: bool = False
+    rejected: bool = False
+    error: str | None = None
+
+    @classmethod
+    def from_json(cls, line: Mapping[str, Any]) -> Prediction:
+        """Reads a line of the program's output, to which users may have added other members."""
+        names = [field.name for field in dataclasses.fields(cls)]
+        return cls(**{name: line[name] for name in names if name in line})
+
+
+@dataclasses.dataclass(frozen=True, repr=False)
+class Labeling:
+    """The result of `label`.
+
+    Attributes:
+        predictions: the answers, in the order in which `predict` would return them.
+        summary: all of `label/summary.json` in the run, with the certificates and the cost.
+    """
+
+    predictions: list[Prediction]
+    summary: dict[str, Any]
+
+    @property
+    def agreement(self) -> float:
+        """At 90 % confidence, the teacher agrees on at least this fraction of the images.
+
+        Images that were added later have their own certificates, and this is the lowest of all.
+        """
+        certificates = self.summary["certificates"]
+        return float(min((certificate["agreement"] for certificate in certificates), default=1))
+
+    @property
+    def is_met(self) -> bool:
+        """Whether the targets for agreement and recall are certified. A limit can prevent that."""
+        return all(certificate["is_met"] for certificate in self.summary["certificates"])
+
+    @property
+    def student(self) -> Path:
+        """The folder of the student, which `load` takes."""
+        return Path(self.summary["student"])
+
+    def __repr__(self) -> str:
+        images = len(self.predictions)
+        return f"Labeling(images={images}, agreement={self.agreement}, is_met={self.is_met})"
 
 
 @dataclasses.dataclass(frozen=True, repr=False)

@@ -1,85 +1,46 @@
-"""A student in memory: a child process that keeps its model loaded."""
+"""A student in memory, with the methods of a scikit-learn classifier."""
 
 from __future__ import annotations
 
-import collections
-import contextlib
-import functools
-import io
-import json
-import multiprocessing
-import os
-import subprocess
-import threading
-import uuid
-import weakref
-from collections.abc import Iterable, Iterator
-from typing import IO, TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast, overload
+from collections.abc import Iterable, Sized
+from typing import TYPE_CHECKING, Any, Protocol, overload
 
-from comd._process import ComdError, failure, flags, relay_log, start
+from comd._errors import ImageError, warn_about_images
+from comd._evaluation import Evaluation, checked_labels, evaluation
+from comd._images import Array, ImageBatch, ImageFile, ImageInput, is_single_image, require_batch
+from comd._labels import plain_labels, require_one_label_each
 from comd._results import Prediction
 
 if TYPE_CHECKING:
+    import numpy
+    from numpy.typing import NDArray
     from PIL.Image import Image
 
-    ImageInput: TypeAlias = (
-        str | os.PathLike[str] | bytes | bytearray | memoryview | IO[bytes] | Image
-    )
 
-# Images that are sent before their answers are read: enough for a full batch, and fewer than the
-# program accepts, so that neither side blocks the other.
-WINDOW = 32
+class Backend(Protocol):
+    """Runs a student's model. `Student` adds everything that does not depend on how it runs."""
 
-
-class ImageError(ComdError):
-    """An image is missing or cannot be decoded. The student can still be used.
-
-    Attributes:
-        index: the image's position in the call.
-    """
-
-    def __init__(self, message: str, index: int = 0) -> None:
-        super().__init__(message)
-        self.index = index
-
-
-def load(model: str | os.PathLike[str], **options: Any) -> Student:
-    """Loads a student, once for any number of calls.
-
-    Args:
-        model: the folder `student` of a run with a prompt, or its Hub ID.
-        **options: options of `comd serve`, such as `threads`, `fallback` or `agreement`.
-
-    Raises:
-        ComdError: the options are invalid, or the model is not the student of a task.
-    """
-    arguments = ("serve", "--stdio", *flags(options), "--", os.path.expanduser(model))
-    folder = os.getcwd()
-    server = Server(arguments, folder)
-    choices = server.task["choices"]
-    source = Source(
-        arguments,
-        folder,
-        prompt=server.task["prompt"],
-        choices=None if choices is None else tuple(choices),
-        load_id=uuid.uuid4(),
-    )
-    return Student(source, server)
-
-
-class Source(NamedTuple):
-    """What it takes to load a student again, also in another process."""
-
-    arguments: tuple[str, ...]
-    folder: str
+    model: str
     prompt: str
-    choices: tuple[str, ...] | None
-    # Tells two calls of `load` apart: the model's files may have changed between them.
-    load_id: uuid.UUID
+    choices: list[str] | None
+
+    def predict(self, images: Iterable[ImageInput]) -> list[Prediction]:
+        """Returns a prediction for each image, in order. That of a failed image has an `error`."""
+
+    def close(self) -> None:
+        """Frees the model."""
 
 
 class Student:
     """Answers the task that it was trained for, as `comd predict` does. `load` returns one.
+
+    An image is a path, the bytes of an image file, a file object in binary mode, a PIL image, or
+    an array. An array has the shape (height, width) or (height, width, channels), the order RGB or
+    RGBA, and the dtype uint8, uint16 or bool. Many images are any iterable of these, or an array of
+    the shape (images, height, width, channels).
+
+    If some of many images cannot be read or get no valid answer, the others keep their answers and
+    their positions, and the call emits one `ImageWarning`.
 
     Calls from several threads take turns. The model is freed by `close`, at the end of a `with`
     block, or with this object. A call after that, after an interruption, or in a forked process
@@ -90,62 +51,118 @@ class Student:
 
     Attributes:
         prompt: what is asked about every image.
-        choices: the allowed answers; None for free text or JSON.
+        choices: the allowed answers, in the order of the task; None for free text or JSON.
     """
 
-    def __init__(self, source: Source, server: Server | None) -> None:
-        self._source = source
-        # By process: a lock that another thread held during a fork is never released.
-        self._locks: dict[int, threading.RLock] = {}
-        self._caller = 0  # the process that is in a call
-        self._server = server
-        self.prompt: str = source.prompt
-        self.choices: list[str] | None = None if source.choices is None else list(source.choices)
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self.prompt: str = backend.prompt
+        self.choices: list[str] | None = backend.choices
 
-    # A file object is also an iterable, of its lines. The first overload is the one that applies.
+    # A string or a file object is also an iterable, and the first overload is the one that applies.
+    # Only the number of its dimensions tells whether an array is one image or many.
     @overload
-    def __call__(self, images: ImageInput) -> Prediction: ...
+    def __call__(  # type: ignore[overload-overlap, unused-ignore]
+        self, images: ImageFile | Image
+    ) -> Prediction: ...
+    @overload
+    def __call__(self, images: Array) -> Any: ...
     @overload
     def __call__(self, images: Iterable[ImageInput]) -> list[Prediction]: ...
-    def __call__(self, images: Any) -> Prediction | list[Prediction]:
-        """Answers one image, or many in batches.
-
-        Args:
-            images: a path, the bytes of an image file, a file object in binary mode, or a PIL
-                image; or an iterable of these.
+    def __call__(self, images: Any) -> Any:
+        """Answers one image or many, with the confidence and the source of each answer.
 
         Returns:
-            One prediction, or a list in the order of the images. `Prediction.image` is the path,
-            or else the image's position.
+            One prediction, or a list in the order of the images. In a list, the prediction for a
+            failed image has no `answer`, and the reason as `error`.
 
         Raises:
-            ImageError: an image is missing or cannot be decoded. For a folder with damaged files,
-                use `predict`, which skips them.
+            ImageError: a single image cannot be read, or got no valid answer.
             ComdError: the program has failed.
-            TypeError: something else than an image was given.
+            TypeError: something other than an image was given, or an array of another dtype.
+            ValueError: an array has another shape.
         """
-        is_single = is_image(images)
-        if getattr(images, "ndim", 0) > 1:
-            raise TypeError("an array is not an image: convert it with PIL.Image.fromarray")
-        with self._locks.setdefault(os.getpid(), threading.RLock()):
-            if self._caller == os.getpid():
-                raise RuntimeError("the iterable of images calls the same student: pass a list")
-            if self._server is None or not self._server.is_usable():
-                self._server = Server(self._source.arguments, self._source.folder)
-            try:
-                self._caller = os.getpid()
-                predictions = self._server.predict([images] if is_single else images)
-            finally:
-                self._caller = 0
-        return predictions[0] if is_single else predictions
+        if images is not None and not is_single_image(images):
+            return self._predictions(images)
+        [prediction] = self._backend.predict([images])
+        if prediction.error is not None:
+            raise ImageError(prediction.error)
+        return prediction
+
+    @property
+    def classes_(self) -> NDArray[Any]:
+        """The choices in the order of the columns of `predict_proba`.
+
+        They are sorted, because scikit-learn's metrics assume that order. As for a regressor, the
+        attribute is missing if the student answers with free text or JSON.
+        """
+        if self.choices is None:
+            raise AttributeError(
+                "this student answers with free text or JSON, so it has no classes and no "
+                "probabilities of classes; `student(images)` gives the confidence of each answer"
+            )
+        return object_array(sorted(self.choices))
+
+    def predict(self, images: ImageBatch) -> NDArray[Any]:
+        """Returns the answers about many images. It needs NumPy, and raises as a call does.
+
+        Returns:
+            An array of the shape (images,) and the dtype object. An answer is a choice, free text,
+            or the parsed document of a schema. It is None for a failed image.
+        """
+        require_numpy()
+        return object_array([prediction.answer for prediction in self._predictions(images)])
+
+    def predict_proba(self, images: ImageBatch) -> NDArray[numpy.float64]:
+        """Returns the probability of each class, for a student with `classes_`. It needs NumPy.
+
+        These are the model's own probabilities, to four digits. `Prediction.confidence` is the
+        calibrated one. If a fallback's teacher answers without probabilities, its answer gets 1.
+
+        Returns:
+            An array of the shape (images, classes), whose rows add up to 1. The row of a failed
+            image is NaN.
+        """
+        classes = self.classes_
+        predictions = self._predictions(images)
+        shape = (len(predictions), len(classes))
+        rows: NDArray[numpy.float64] = require_numpy().full(shape, float("nan"))
+        for row, prediction in zip(rows, predictions, strict=True):
+            if prediction.error is None:
+                probabilities = prediction.probabilities or {prediction.answer: 1.0}
+                row[:] = [probabilities.get(name, 0.0) for name in classes]
+                row /= row.sum()  # after rounding, the sum is too far from 1 for `log_loss`
+        return rows
+
+    def evaluate(self, images: ImageBatch, labels: Iterable[Any]) -> Evaluation:
+        """Measures the accuracy on labeled images, also for each class or each field.
+
+        An answer is correct if it equals its label. For free text and lists of tags, that is
+        stricter than a run's verdict, which ignores case, punctuation and the order of tags.
+
+        Args:
+            images: many images, which the student should not have been trained on.
+            labels: one for each image: a choice, a text, or a parsed JSON document.
+
+        Raises:
+            ValueError: a label is missing or is not one of the choices, or the numbers of images
+                and labels differ.
+        """
+        batch = require_batch(images)
+        expected = checked_labels(plain_labels(labels), self.choices)
+        if isinstance(batch, Sized):
+            require_one_label_each(len(batch), len(expected))
+        predictions = self._predictions(batch)
+        require_one_label_each(len(predictions), len(expected))
+        return evaluation(predictions, expected, has_classes=self.choices is not None)
+
+    def score(self, images: ImageBatch, labels: Iterable[Any]) -> float:
+        """Returns the accuracy of `evaluate`, from 0 to 1."""
+        return self.evaluate(images, labels).accuracy
 
     def close(self) -> None:
         """Frees the model."""
-        if self._server is not None:
-            self._server.close()
-
-    def __reduce__(self) -> tuple[object, ...]:
-        return unpickled, (self._source,)
+        self._backend.close()
 
     def __enter__(self) -> Student:
         return self
@@ -154,171 +171,33 @@ class Student:
         self.close()
 
     def __repr__(self) -> str:
-        return f"Student({self._source.arguments[-1]!r}, prompt={self.prompt!r})"
+        return f"Student({self._backend.model!r}, prompt={self.prompt!r})"
+
+    def _predictions(self, images: ImageBatch) -> list[Prediction]:
+        predictions = self._backend.predict(require_batch(images))
+        reasons = {
+            position: prediction.error
+            for position, prediction in enumerate(predictions)
+            if prediction.error is not None
+        }
+        warn_about_images(reasons, len(predictions), "have no answer")
+        return predictions
 
 
-def unpickled(source: Source) -> Student:
-    is_worker = multiprocessing.parent_process() is not None
-    return worker_student(source) if is_worker else Student(source, server=None)
-
-
-@functools.lru_cache(maxsize=1)
-def worker_student(source: Source) -> Student:
-    """A pool pickles the student again for every task, so its worker keeps the latest one."""
-    return Student(source, server=None)
-
-
-class Server:
-    """A process of `comd serve --stdio`. It exits when its input is closed, also if Python dies."""
-
-    def __init__(self, arguments: tuple[str, ...], folder: str) -> None:
-        # In its own session, so that Ctrl-C at a prompt does not end it.
-        self.process = start(
-            arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, is_detached=True
-        )
-        self.owner, self.next_id = os.getpid(), 0
-        self.unread = 0  # replies, also those of calls that have raised an error
-        self.errors: collections.deque[str] = collections.deque(maxlen=20)
-        self.log = threading.Thread(target=relay_log, args=(self.process, self.errors), daemon=True)
-        self.log.start()
-        self.close = weakref.finalize(self, stop, self.process, self.log, self.owner)
-        with self.closing_on_error():
-            self.task = self.receive()
-
-    def is_usable(self) -> bool:
-        return self.owner == os.getpid() and self.close.alive and self.process.poll() is None
-
-    def predict(self, images: Iterable[Any]) -> list[Prediction]:
-        first = self.next_id
-        names: list[str] = []
-        replies: dict[int, dict[str, Any]] = {}
-
-        def receive() -> None:
-            with self.closing_on_error():
-                reply = self.receive()
-                self.unread -= 1
-            # Earlier ones are left over from a call that has raised an error.
-            if (index := int(reply["image"]) - first) >= 0:
-                if "error" in reply:
-                    raise ImageError(f"image {index}: {reply['error']}", index)
-                reply["image"] = names[index]
-                replies[index] = reply
-
-        for index, image in enumerate(images):
-            try:
-                header, content = request(image)
-            except (OSError, ValueError) as error:
-                raise ImageError(f"image {index}: {error}", index) from error
-            names.append(os.fspath(image) if "path" in header else str(index))
-            self.send(header, content)
-            while self.unread >= WINDOW:
-                receive()
-        while len(replies) < len(names):
-            receive()
-        return [Prediction(**replies[index]) for index in range(len(names))]
-
-    def send(self, header: dict[str, Any], content: bytes | memoryview) -> None:
-        pipe = cast(IO[bytes], self.process.stdin)
-        with self.closing_on_error():
-            header = {"id": str(self.next_id)} | header
-            self.next_id += 1
-            self.unread += 1
-            try:
-                pipe.write(json.dumps(header).encode() + b"\n")
-                pipe.write(content)
-                pipe.flush()
-            except BrokenPipeError:
-                raise self.ending() from None
-
-    def receive(self) -> dict[str, Any]:
-        if line := cast(IO[bytes], self.process.stdout).readline():
-            return cast(dict[str, Any], json.loads(line))
-        raise self.ending()
-
-    def ending(self) -> ComdError:
-        self.close()
-        return failure(self.errors, self.process.returncode)
-
-    @contextlib.contextmanager
-    def closing_on_error(self) -> Iterator[None]:
-        """After an interruption, a pipe may be in the middle of a message."""
-        try:
-            yield
-        except BaseException:
-            self.process.kill()
-            self.close()
-            raise
-
-
-def stop(process: subprocess.Popen[bytes], log: threading.Thread, owner: int) -> None:
-    if os.getpid() != owner:
-        return
-    with contextlib.suppress(OSError):
-        cast(IO[bytes], process.stdin).close()
+def require_numpy() -> Any:
     try:
-        process.wait(2)
-    except subprocess.TimeoutExpired:  # it is busy, or a forked process holds its input open
-        process.kill()
-        process.wait()
-    if log is threading.current_thread():  # the garbage collector may run on any thread
-        return
-    log.join()
-    for pipe in (process.stdout, process.stderr):
-        cast(IO[bytes], pipe).close()
+        import numpy
+    except ImportError:
+        raise ImportError(
+            "this returns a NumPy array: run `pip install numpy`, or call `student(images)`, "
+            "which returns a list"
+        ) from None
+    return numpy
 
 
-def is_image(value: object) -> bool:
-    # PIL is optional, so its class is not imported.
-    is_encoded = isinstance(value, str | os.PathLike | bytes | bytearray | memoryview)
-    return is_encoded or hasattr(value, "getexif") or hasattr(value, "read")
-
-
-def request(image: Any) -> tuple[dict[str, Any], bytes | memoryview]:
-    """Returns the header of a request about this image, and the bytes that follow it."""
-    if not is_image(image):
-        kind = type(image).__name__
-        raise TypeError(f"expected a path, bytes, a file object or a PIL image, got {kind}")
-    if isinstance(image, str | os.PathLike):
-        path = os.path.abspath(os.path.expanduser(os.fsdecode(image)))
-        try:
-            path.encode()
-            return {"path": path}, b""
-        except UnicodeEncodeError:
-            raise ValueError(f"{path!r} is not UTF-8: pass the file's bytes") from None
-    content: bytes | memoryview
-    if hasattr(image, "getexif"):
-        content = encoded(image)
-    elif hasattr(image, "read"):
-        content = content_of(image)
-    else:
-        content = bytes(image)
-    return {"bytes": len(content)}, content
-
-
-def content_of(file: Any) -> bytes:
-    """Reads a file object from its start, as Pillow does: it may just have been written."""
-    if isinstance(file, io.TextIOBase):
-        raise TypeError("the file is open in text mode: open an image with mode 'rb'")
-    with contextlib.suppress(AttributeError, OSError):  # a stream is read from where it is
-        file.seek(0)
-    return bytes(file.read())
-
-
-def encoded(image: Image) -> memoryview:
-    """Returns a lossless file of a PIL image, turned upright as its own file would be."""
-    from PIL import ImageOps
-
-    if image.getexif().get(0x0112, 1) != 1:
-        image = ImageOps.exif_transpose(image)
-    if image.mode in ("I", "F"):
-        raise ValueError(f"the range of an image of mode {image.mode} is unknown: convert it to L")
-    file = io.BytesIO()
-    if image.mode in ("CMYK", "YCbCr", "HSV", "RGBX", "LAB"):
-        image = image.convert("RGB")
-    elif image.mode in ("PA", "La", "RGBa"):
-        image = image.convert("LA" if image.mode == "La" else "RGBA")
-    if image.mode == "RGB" and "transparency" not in image.info:
-        image.save(file, "BMP")  # the fastest to write and to read
-    else:
-        image.save(file, "PNG", compress_level=0)
-    return file.getbuffer()
+def object_array(values: list[Any]) -> NDArray[Any]:
+    """Returns an array of one dimension. `numpy.array` would make a second one of lists of tags."""
+    array: NDArray[Any] = require_numpy().empty(len(values), dtype=object)
+    for position, value in enumerate(values):
+        array[position] = value
+    return array

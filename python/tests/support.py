@@ -20,11 +20,20 @@ TASK = {
     "learning_rate": 1e-3,
     "workers": 1,
 }
+CLASSIFIER_TASK = TASK | {"student": "teacher:48", "learning_rate": None}
 
 
 def needs(package):
     reason = f"{package} is not installed: run `make test-tools`"
     return unittest.skipUnless(importlib.util.find_spec(package), reason)
+
+
+def pixels_of(path):
+    import numpy
+    from PIL import Image
+
+    with Image.open(path) as image:
+        return numpy.asarray(image.convert("RGB"))
 
 
 @contextlib.contextmanager

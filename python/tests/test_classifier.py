@@ -11,7 +11,7 @@ from pathlib import Path
 import comd
 import launcher
 import stored_teacher
-from support import TASK, TaskTestCase, needs
+from support import CLASSIFIER_TASK, TaskTestCase, needs
 
 ENCODER = "facebook/dinov2-small"
 
@@ -41,7 +41,7 @@ def records(file):
 @needs("onnxruntime")
 class ClassifierTests(TaskTestCase):
     def test_a_classifier_answers_alike_in_a_program_in_a_file_and_in_onnx_runtime(self):
-        report = comd.run(**TASK | {"student": "teacher:48", "learning_rate": None})
+        report = comd.run(**CLASSIFIER_TASK)
         predictions = comd.predict(report.student, "photos", out="answers.jsonl")[:100]
         files = [f"photos/{prediction.image}" for prediction in predictions]
         answers = [prediction.answer for prediction in predictions]

@@ -3,6 +3,7 @@
 import concurrent.futures
 import csv
 import hashlib
+import io
 import json
 import os
 import shutil
@@ -12,8 +13,9 @@ import comd
 import launcher
 from comd._datasets import confined
 from comd._folders import is_dataset
-from comd._process import flags, parse_log
-from support import CHOICES, PROMPT, TASK, TaskTestCase, needs
+from comd._options import flags
+from comd._process import parse_log
+from support import CHOICES, CLASSIFIER_TASK, PROMPT, TASK, TaskTestCase, needs, pixels_of
 
 
 class CommandTests(TaskTestCase):
@@ -21,7 +23,7 @@ class CommandTests(TaskTestCase):
         for options, message in [
             ({"images": "nowhere"}, "no file or folder 'nowhere'"),
             ({"learning_rate": float("nan")}, "--learning-rate must be"),
-            ({"epoks": 0}, "--epoks"),
+            ({"selection": "best"}, "--selection"),
             ({"choices": None, "schema": {"type": "string", "pattern": "("}}, "pattern"),
         ]:
             with self.assertRaisesRegex(comd.ComdError, message) as caught:
@@ -35,12 +37,6 @@ class CommandTests(TaskTestCase):
         task = {"prompt": PROMPT, "choices": names, "calibration": False}
         [prediction] = comd.predict("teacher", "one", out="a.jsonl", **task)
         self.assertEqual(list(prediction.probabilities), names)
-
-    def test_a_dict_is_passed_as_json(self):
-        options = {"teacher_extra_body": {"seed": None, "store": False}}
-        self.assertEqual(
-            list(flags(options)), ['--teacher-extra-body={"seed": null, "store": false}']
-        )
 
     def test_illustrations_do_not_hide_a_dataset_and_labels_do_not_hide_images(self):
         def write_table(column):
@@ -131,6 +127,82 @@ class CommandTests(TaskTestCase):
         line = json.dumps({"level": "info", "message": "a\x1b[2J\nerror: b"})
         self.assertEqual(parse_log(line), ("info", "a[2J\n  error: b"))
 
+    def test_label_returns_its_file_and_the_command_resumes_its_run(self):
+        shutil.copy("photos/000.png", "new-photos/known.png")
+        Path("known.csv").write_text("image,label\nknown.png,water\n")
+        out = "new-photos/answers.jsonl"
+        task = CLASSIFIER_TASK | {"labels": "known.csv", "agreement": 0.9, "recall": {"sand": 0.8}}
+        result = comd.label(**task, out=out)
+        lines = [json.loads(line) for line in Path(out).read_text().splitlines()]
+        self.assertEqual(
+            [(found.image, found.answer, found.source) for found in result.predictions],
+            [(line["image"], line["answer"], line["source"]) for line in lines],
+        )
+        self.assertEqual(result.predictions[-1].source, "human")
+        self.assertTrue(result.is_met)
+        self.assertGreaterEqual(result.agreement, 0.9)
+        self.assertEqual(list(result.summary["certificates"][0]["recall"]), ["sand"])
+        again = launcher.call("comd", "label", "--json", *flags(task), "--out", out).stdout
+        self.assertEqual(Path(json.loads(again)["student"]).resolve(), result.student.resolve())
+
+
+def labeled_photos():
+    """Returns the bytes of the tutorial's labeled images, and their labels."""
+    rows = list(csv.DictReader(Path("labels.csv").read_text().splitlines()))
+    images = [Path("photos", row["image"]).read_bytes() for row in rows]
+    return images, [row["label"] for row in rows]
+
+
+class ListTests(TaskTestCase):
+    def setUp(self):
+        super().setUp()
+        self.images, self.labels = labeled_photos()
+
+    @needs("PIL")
+    @needs("pandas")
+    def test_a_run_takes_lists_with_gaps_and_resumes_only_with_the_same_images(self):
+        import pandas
+        from PIL import Image
+
+        def run(images, more_labels=()):
+            labels = pandas.Series(self.labels[:100] + [None] * 20 + list(more_labels))
+            return comd.run(**CLASSIFIER_TASK | {"images": images}, labels=labels)
+
+        images = list(self.images)
+        images[0] = pixels_of(io.BytesIO(images[0]))
+        images[1] = Image.open(io.BytesIO(images[1]))
+        images[2] = io.BytesIO(images[2])
+        images[3] = "no.png"
+        images[4] = images[4][:60]
+        with self.assertWarnsRegex(comd.ImageWarning, "(?s)1 of 120 .*image 3: 'no.png'"):
+            report = run(images)
+        # A label that had slipped to another image would contradict the teacher.
+        teacher = report.data["verdict"]["accuracy"]["teacher"]
+        self.assertEqual(teacher["count"], teacher["total"])
+        self.assertGreater(teacher["total"], 10)
+
+        other_format = io.BytesIO()
+        images[1].convert("RGB").save(other_format, "JPEG")
+        for other in (self.images[9], other_format):
+            with self.assertRaisesRegex(comd.DatasetError, "differs at position 0"):
+                run([other, *images[1:]])
+        with self.assertWarns(comd.ImageWarning), self.assertRaisesRegex(comd.ComdError, "restore"):
+            run([*images, "new-photos/000.png"], ["stars"])
+        with self.assertWarns(comd.ImageWarning):
+            self.assertEqual(run(iter(images)).data["student"], report.data["student"])
+
+    def test_lists_that_a_run_cannot_use_are_refused(self):
+        few = self.images[:3]
+        for message, options in {
+            "3 images, but 120 labels": {"images": few, "labels": self.labels},
+            "3 images, but 2 labels": {"images": iter(few), "labels": self.labels[:2]},
+            "images as a list": {"images": "photos", "labels": self.labels},
+            "no readable image": {"images": [b"text"]},
+            "does not keep its folders": {"images": few, "group_by": "folder"},
+        }.items():
+            with self.assertRaisesRegex(ValueError, message):
+                comd.run(**TASK | options, dir=message)
+
 
 @needs("datasets")
 class DatasetTests(TaskTestCase):
@@ -138,9 +210,7 @@ class DatasetTests(TaskTestCase):
         super().setUp()
         import datasets
 
-        rows = list(csv.DictReader(Path("labels.csv").read_text().splitlines()))
-        self.labels = [row["label"] for row in rows]
-        self.images = [Path("photos", row["image"]).read_bytes() for row in rows]
+        self.images, self.labels = labeled_photos()
         kinds = {"photo": datasets.Image(), "ground": datasets.ClassLabel(names=CHOICES)}
         self.from_dict = datasets.Dataset.from_dict
         self.dataset = self.from_dict(
@@ -180,7 +250,7 @@ class DatasetTests(TaskTestCase):
     def test_rows_keep_their_index_after_a_missing_or_damaged_image(self):
         dataset = self.from_dict({"png": [None, self.images[1][:40], self.images[2]]})
         with self.assertWarnsRegex(UserWarning, "1 rows have no image"):
-            self.assertEqual(self.label(dataset), {2: self.labels[2]})
+            self.assertEqual(self.label(dataset), {0: None, 1: None, 2: self.labels[2]})
 
     def test_answers_are_resumed_for_more_rows_but_not_for_other_rows(self):
         self.label(self.dataset.select([0, 1]))

@@ -5,7 +5,8 @@ import io
 import pathlib
 import unittest
 
-from comd._datasets import DatasetError, files_of_split
+from comd import DatasetError
+from comd._datasets import files_of_split
 
 
 def chosen(names, split=None, subset=None):

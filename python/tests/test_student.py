@@ -7,20 +7,23 @@ import io
 import multiprocessing
 import os
 import pickle
+import shutil
 import signal
 import subprocess
 import tempfile
 import unittest
+import warnings
 from pathlib import Path
+from unittest import mock
 
 import comd
 import launcher
-from support import CHOICES, PROMPT, TASK, needs
+from support import CHOICES, PROMPT, TASK, Log, needs, pixels_of
 
 
 def server_process(student):
     student([])
-    return student._server.process.pid
+    return student._backend.server.process.pid
 
 
 class StudentTests(unittest.TestCase):
@@ -28,7 +31,7 @@ class StudentTests(unittest.TestCase):
     def setUpClass(cls):
         folder = cls.enterClassContext(tempfile.TemporaryDirectory())
         cls.enterClassContext(contextlib.chdir(folder))
-        cls.log = cls.enterClassContext(contextlib.redirect_stderr(io.StringIO()))
+        cls.log = cls.enterClassContext(contextlib.redirect_stderr(Log()))
         launcher.call("comd", "shapes", "tutorial", "--out", ".")
         cls.model = comd.run(**TASK).student
         cls.expected = comd.predict(cls.model, "new-photos", out="answers.jsonl")
@@ -45,15 +48,15 @@ class StudentTests(unittest.TestCase):
         self.assertEqual(unnamed(found), unnamed(expected))
 
     def test_paths_and_bytes_get_the_answers_of_predict_from_one_process(self):
-        process = self.student._server.process
+        process = self.student._backend.server.process
         self.assertEqual((self.student.prompt, self.student.choices), (PROMPT, CHOICES))
-        self.assertGreater(len(self.paths), comd._student.WINDOW)
+        self.assertGreater(len(self.paths), comd._server.WINDOW)
         self.assert_same(self.student(self.paths), self.expected)
         self.assert_same(self.student(path.read_bytes() for path in self.paths), self.expected)
         one = self.student(str(self.paths[3]))
         self.assertEqual(one, dataclasses.replace(self.expected[3], image=str(self.paths[3])))
         self.assertEqual(self.student([]), [])
-        self.assertIs(self.student._server.process, process)
+        self.assertIs(self.student._backend.server.process, process)
 
     def test_a_file_object_gets_the_answer_of_its_file(self):
         written = io.BytesIO()
@@ -93,20 +96,112 @@ class StudentTests(unittest.TestCase):
         opened = [self.enterContext(Image.open(file)) for file in files]
         self.assert_same(self.student(opened), self.student(files))
 
-    def test_a_damaged_image_is_named_and_does_not_disturb_the_next_call(self):
-        for damaged, message in [(b"text", "image 1: the image"), ("no.png", "no.png"), (".", "")]:
-            with self.assertRaisesRegex(comd.ImageError, message) as caught:
-                self.student([self.paths[0], damaged, *self.paths])
-            self.assertEqual(caught.exception.index, 1)
-            self.assert_same(self.student(self.paths[5:8]), self.expected[5:8])
+    @needs("PIL")
+    @needs("numpy")
+    def test_an_array_gets_the_answer_of_a_file_with_its_pixels(self):
+        import numpy
+        from PIL import Image
+
+        pixels = numpy.stack([pixels_of(path) for path in self.paths[:3]])
+        self.assert_same(self.student(pixels), self.expected[:3])
+        self.assert_same([self.student(pixels[1])], self.expected[1:2])
+        rgb = pixels[0]
+        gray = rgb[:, :, 1]
+        alpha = numpy.full_like(gray, 90)
+        # Pillow writes the files to compare with. The last array is not contiguous in memory.
+        arrays = [gray, gray > 99, numpy.dstack([gray, alpha]), numpy.dstack([rgb, alpha])]
+        arrays += [gray.astype("uint16") * 256 + 7, rgb[::-1, ::2]]
+        expected = self.student([Image.fromarray(array) for array in arrays])
+        self.assert_same(self.student(arrays), expected)
+        # Pillow has no 16-bit color. This student keeps the upper 8 bits, whatever the byte order.
+        deep = rgb.astype("uint16") * 256 + 7
+        self.assert_same(self.student([deep, deep.astype(">u2")]), self.expected[:1] * 2)
+
+    @needs("numpy")
+    def test_an_array_whose_meaning_would_be_a_guess_is_refused_with_the_remedy(self):
+        import numpy
+
+        for shape, dtype, error, remedy in [
+            ((8, 8, 3), "float32", TypeError, r"array \* 255"),
+            ((8, 8, 3), "int64", TypeError, "uint8"),
+            ((2, 8, 8, 3), "float64", TypeError, "uint8"),
+            ((3, 8, 8), "uint8", ValueError, "moveaxis"),
+            ((2, 3, 8, 8), "uint8", ValueError, "moveaxis"),
+            ((5, 8, 8), "uint8", ValueError, "grayscale"),
+            ((1, 2, 8, 8, 3), "uint8", ValueError, "an image has the shape"),
+        ]:
+            with self.assertRaisesRegex(error, remedy):
+                self.student(numpy.zeros(shape, dtype))
+        with self.assertRaisesRegex(ValueError, "flattened"):
+            self.student.predict(numpy.zeros((5, 64), "uint8"))
+        with self.assertRaisesRegex(TypeError, "comd.predict"):
+            self.student.predict("new-photos")
+
+    @needs("numpy")
+    def test_predict_and_predict_proba_give_the_answers_of_a_call(self):
+        answers = [prediction.answer for prediction in self.expected[:8]]
+        self.assertEqual(list(self.student.predict(self.paths[:8])), answers)
+        probabilities = self.student.predict_proba(self.paths[:8])
+        self.assertEqual(list(self.student.classes_[probabilities.argmax(axis=1)]), answers)
+        self.assertEqual(self.student.score(self.paths[:8], answers), 1)
+
+    def test_a_bad_image_is_reported_and_the_others_keep_their_answers(self):
+        bad = [b"text", self.first_image[:60], "no.png", ".", None, "\udcff.png"]
+        with self.assertWarnsRegex(comd.ImageWarning, "(?s)6 of 107 .*image 1: .*no.png.*3 more"):
+            predictions = self.student([self.paths[0], *bad, *self.paths])
+        self.assert_same(predictions[:1] + predictions[7:], self.expected[:1] + self.expected)
+        for prediction in predictions[1:7]:
+            self.assertIsNone(prediction.answer)
+            self.assertTrue(prediction.error)
+        for image in bad:
+            self.assertRaises(comd.ImageError, self.student, image)
         with self.assertRaisesRegex(TypeError, "got int"):
             self.student([1])
+
+    def test_every_batch_of_a_loop_warns_at_the_line_of_its_call(self):
+        with warnings.catch_warnings(record=True, action="default") as caught:
+            for _ in range(2):
+                self.student([b"text"])
+        self.assertEqual([warning.filename for warning in caught], [__file__] * 2)
+
+    def test_predict_without_a_file_gives_the_same_answers_and_leaves_nothing(self):
+        temporary = self.enterContext(tempfile.TemporaryDirectory())
+        self.enterContext(mock.patch("tempfile.tempdir", temporary))
+        before = os.listdir()
+        self.assertEqual(comd.predict(self.model, "new-photos"), self.expected)
+        self.assertRaises(comd.ComdError, comd.predict, self.model, "nowhere")
+        self.assertEqual(os.listdir(temporary), [])
+        self.assertEqual(os.listdir(), before)
+
+    def test_an_interrupted_predict_without_a_file_says_how_to_resume(self):
+        self.log.interrupt_at = "wrote 100 answers"
+        with self.assertWarnsRegex(UserWarning, "out='") as caught:
+            self.assertRaises(KeyboardInterrupt, comd.predict, self.model, "new-photos")
+        out = Path(str(caught.warning).split("'")[1])
+        self.addCleanup(shutil.rmtree, out.parent)
+        self.assertEqual(comd.predict(self.model, "new-photos", out=out), self.expected)
+        self.assertIn(f"{out} already has 100", self.log.getvalue())
+
+    def test_predict_returns_a_prediction_for_each_image_of_a_list(self):
+        images = [self.paths[2], "no.png", self.first_image[:60], self.first_image]
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            predictions = comd.predict(self.model, images)
+        self.assertEqual([warning.category for warning in caught], [comd.ImageWarning] * 2)
+        self.assertEqual(
+            [(found.row, found.image, found.answer, bool(found.error)) for found in predictions],
+            [
+                (0, str(self.paths[2]), self.expected[2].answer, False),
+                (1, "no.png", None, True),
+                (2, "2", None, True),
+                (3, "3", self.expected[0].answer, False),
+            ],
+        )
 
     def test_many_failed_calls_do_not_fill_the_pipes(self):
         for _ in range(100):
             with self.assertRaises(TypeError):
                 self.student([*self.paths[:20], 1])
-        self.assertLessEqual(self.student._server.unread, comd._student.WINDOW)
+        self.assertLessEqual(self.student._backend.server.unread_replies, comd._server.WINDOW)
         self.assert_same(self.student(self.paths[5:8]), self.expected[5:8])
 
     def test_a_call_from_within_a_call_is_refused(self):
@@ -118,7 +213,7 @@ class StudentTests(unittest.TestCase):
             self.assert_same(list(pool.map(self.student, self.paths)), self.expected)
 
     def test_a_lost_process_fails_the_call_and_is_replaced_for_the_next(self):
-        process = self.student._server.process
+        process = self.student._backend.server.process
 
         def images():
             process.send_signal(signal.SIGKILL)
@@ -131,7 +226,7 @@ class StudentTests(unittest.TestCase):
 
     def test_the_process_ends_with_the_object(self):
         student = comd.load(self.model)
-        process = student._server.process
+        process = student._backend.server.process
         del student
         self.assertEqual(process.returncode, 0)
 
