@@ -19,6 +19,8 @@ package struct EvaluationAnswer: Codable, Sendable {
   package var choice: String?
   /// True if the reply ended at the token limit; otherwise nil.
   package var truncated: Bool?
+  /// The log-probability of the whole answer, in nats.
+  package var logprob: Float?
 }
 
 /// A local model that is asked the questions of a benchmark.
@@ -126,6 +128,8 @@ package struct EvaluatedModel: Sendable {
     switch try await ask(.text, maxTokens: maxTokens) {
     case .success(let reply):
       answer.answer = reply.text
+      let logprob = reply.logprobs.reduce(0, +)
+      if logprob.isFinite { answer.logprob = logprob }
       answer.truncated = reply.stop.isTruncated ? true : nil
     case .failure(.imageUnreadable(_, let reason)):
       reporter.warning("question \(item.name): \(reason)")

@@ -1,0 +1,172 @@
+"""Runs comd on a benchmark, and grades students. All runs share their encoded images."""
+
+import collections
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import statistics
+import subprocess
+import threading
+from typing import NamedTuple
+
+import benchmarks
+import stand_in
+
+HERE = pathlib.Path(__file__).resolve().parent
+TOP = HERE.parent.parent
+STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
+PORT = 8106  # fixed, so that an interrupted run can resume
+NUMBER_WORDS = ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
+
+
+class Answer(NamedTuple):
+    question: benchmarks.Question
+    is_correct: bool
+    logprob: float
+
+
+def normalized(answer):
+    """Ignores case, punctuation, articles, a plural's s, and whether a number is spelled out."""
+    return [
+        str(NUMBER_WORDS.index(word)) if word in NUMBER_WORDS else word.removesuffix("s")
+        for word in stand_in.words(answer)
+        if word not in ("a", "an", "the")
+    ]
+
+
+def matches(reply, truth):
+    """A sentence also counts if it begins with the true yes or no, or ends with the true answer.
+
+    The untrained student often answers in sentences, which must not count as a gain of training.
+    """
+    said, expected = normalized(reply), normalized(truth)
+    if truth in ("yes", "no"):
+        return said[:1] == expected
+    is_sentence = reply.endswith(".") and len(reply.split()) > 2
+    return said == expected or (is_sentence and said[-len(expected) :] == expected)
+
+
+def accuracy(answers):
+    return round(statistics.fmean(answer.is_correct for answer in answers), 4)
+
+
+def accuracy_by_family(answers):
+    groups = collections.defaultdict(list)
+    for answer in answers:
+        groups[answer.question.family].append(answer)
+    return {family: accuracy(group) for family, group in sorted(groups.items())}
+
+
+def write_lines(path, records, mode="w"):
+    with open(path, mode) as file:
+        file.writelines(json.dumps(record) + "\n" for record in records)
+
+
+def add_arguments(parser):
+    parser.add_argument("benchmark", choices=benchmarks.BENCHMARKS)
+    parser.add_argument("folders", nargs="+", type=pathlib.Path, help="the benchmark's datasets")
+    parser.add_argument("--comd", default=TOP / ".build/release/comd")
+    parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/loop")
+
+
+class Workbench:
+    def __init__(self, arguments):
+        folders = [folder.resolve() for folder in arguments.folders]
+        self.benchmark = benchmarks.BENCHMARKS[arguments.benchmark](folders)
+        self.comd = arguments.comd
+        self.work = arguments.work.resolve() / arguments.benchmark
+        self.features = self.work / "features"
+        self.features.mkdir(parents=True, exist_ok=True)
+
+        # A run's folder of images has nothing but the training images.
+        self.images = self.work / "images"
+        for name in self.benchmark.training_images:
+            if not (self.images / name).exists():
+                (self.images / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(self.benchmark.images[name], self.images / name)
+
+    def call(self, *arguments):
+        subprocess.run([self.comd, *map(str, arguments)], check=True)
+
+    def untrained_student(self):
+        """The published student, which sees each image as one tile."""
+        folder = self.work / "untrained"
+        if not folder.exists():
+            self.call("model", "convert", STUDENT, "--image-side", 512, "--out", folder)
+        return folder
+
+    def truth(self, question):
+        return self.benchmark.answer(question.image, question.text)
+
+    def write_instructions(self, path, questions, with_answers=False):
+        records = []
+        for question in questions:
+            turns = [{"from": "human", "value": question.text}]
+            if with_answers:
+                turns.append({"from": "gpt", "value": self.truth(question)})
+            records.append({"image": question.image, "conversations": turns})
+        path.write_text(json.dumps(records))
+        return path
+
+    def run(self, name, *options):
+        """Calls `comd run` while the stand-in is served at PORT, and returns the run's report."""
+        folder = self.work / name
+        teacher = stand_in.StandIn(self.benchmark)
+        with stand_in.serving(teacher, PORT), self._sharing_features(folder):
+            self.call("run", "--dir", folder, *options)
+        return json.loads((folder / "report.json").read_text())
+
+    def grade(self, student, questions, name):
+        """The student's answers to the questions. They are kept under `name`, and reused."""
+        folder = self.work / "answers" / name
+        folder.mkdir(parents=True, exist_ok=True)
+        records = [
+            {
+                "image": str(self.benchmark.images[question.image]),
+                "question": question.text,
+                "answer": self.truth(question),
+            }
+            for question in questions
+        ]
+        write_lines(folder / "questions.jsonl", records)
+        self.call(
+            *("eval", folder / "questions.jsonl", "--model", student, "--precision", "w8a8"),
+            *("--max-new-tokens", 12, "--features", self.features, "--answers", folder / "replies"),
+        )
+        (replies,) = (folder / "replies").glob("*.jsonl")
+        answers = []
+        for question, reply in zip(questions, benchmarks.read_lines(replies), strict=True):
+            is_correct = matches(reply["answer"], self.truth(question))
+            answers.append(Answer(question, is_correct, reply["logprob"]))
+        return answers
+
+    @contextlib.contextmanager
+    def _sharing_features(self, run_folder):
+        """Links the files of a run's feature cache with ours, because the run deletes its own."""
+        cache = run_folder / "workers/shared/features"
+        finished = threading.Event()
+        linked = set()
+
+        def link_new_files(source, target):
+            for path in source.glob("[0-9a-f]" * 64):
+                if path.name not in linked:
+                    with contextlib.suppress(FileExistsError):
+                        os.link(path, target / path.name)
+                    linked.add(path.name)
+
+        def share():
+            while not finished.wait(1):
+                # The cache exists only while a worker runs.
+                with contextlib.suppress(FileNotFoundError):
+                    link_new_files(self.features, cache)
+                    link_new_files(cache, self.features)
+
+        thread = threading.Thread(target=share)
+        thread.start()
+        try:
+            yield
+        finally:
+            finished.set()
+            thread.join()
