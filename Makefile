@@ -55,6 +55,7 @@ test-python: ## run the unit tests of the Python scripts
 	@command -v python3 >/dev/null || scripts/packages.sh python3
 	python3 -m unittest discover -s scripts
 	python3 -m unittest discover -s Benchmarks/experiments
+	python3 -m unittest discover -s Benchmarks/loop
 
 demo: build ## run competitive distillation on the built-in Shapes dataset
 	@scripts/demo.sh $(COMD)

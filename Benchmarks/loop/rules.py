@@ -41,10 +41,7 @@ class Trials:
         instructions = self.bench.write_instructions(work / f"{name}.json", questions, True)
         settings = {
             "models": {
-                "teacher": {
-                    "endpoint": f"http://127.0.0.1:{workbench.PORT}/v1",
-                    "model": "stand-in",
-                },
+                "teacher": {"endpoint": workbench.URL, "model": "stand-in"},
                 "student": {"path": str(student)},
             },
             "data": {
@@ -128,7 +125,7 @@ def main():
     )
     workbench.add_arguments(parser)
     parser.add_argument("--rules", nargs="+", choices=["untrained", "none", *RULES], required=True)
-    parser.add_argument("--learning-rate", type=float, default=1e-3)
+    parser.add_argument("--learning-rate", type=float, default=5e-4)
     parser.add_argument("--batch-size", type=int, default=4)
     parser.add_argument("--epochs", type=int, default=1)
     parser.add_argument("--seed", type=int, default=1)

@@ -18,6 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 PORT = 8106  # fixed, so that an interrupted run can resume
+URL = f"http://127.0.0.1:{PORT}/v1"
 NUMBER_WORDS = ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
 
 
@@ -111,12 +112,12 @@ class Workbench:
         return path
 
     def run(self, name, *options):
-        """Calls `comd run` while the stand-in is served at PORT, and returns the run's report."""
+        """Calls `comd run` while the stand-in is served at URL, and returns the run's folder."""
         folder = self.work / name
         teacher = stand_in.StandIn(self.benchmark)
         with stand_in.serving(teacher, PORT), self._sharing_features(folder):
             self.call("run", "--dir", folder, *options)
-        return json.loads((folder / "report.json").read_text())
+        return folder
 
     def grade(self, student, questions, name):
         """The student's answers to the questions. They are kept under `name`, and reused."""

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Compares the competitive loop with plain distillation, at the same limit on requests.
+
+A stand-in server plays teacher, judge and augmentor. The student is a real SmolVLM-256M. Each run
+adds a line to the results, and a run that has a line is not repeated. See README.md.
+
+Examples:
+  ./compare.py annotated DATA/aquarium DATA/hard_hats DATA/street_clothing
+  ./compare.py indoor DATA/indoor_questions
+"""
+
+import argparse
+import datetime
+import json
+import pathlib
+
+import benchmarks
+import summary
+import workbench
+import yaml
+
+# What each arm adds to the command line, and what it changes in the settings that follow from it.
+# The default's three iterations train on a third, two thirds and all of its answers, which are as
+# many tokens as two epochs of plain distillation.
+ARMS = {
+    "default": ([], {}),
+    "plain": (["--iterations", 1], {"finetune": {"num_train_epochs": 2}}),
+    "random-sources": ([], {"method": {"sources": "random"}}),
+    "paper": (["--preset", "paper"], {}),
+}
+SEEDS = {
+    "annotated": {"default": [1, 2, 3], "plain": [1, 2, 3], "random-sources": [1], "paper": [1]},
+    "indoor": {"default": [1], "plain": [1]},
+}
+
+
+def train(bench, arm, seed, extra_options):
+    """Runs an arm, and returns its report."""
+    name = "-".join(str(part).strip("-") for part in [arm, seed, *extra_options])
+    options, changes = ARMS[arm]
+    instructions = bench.work / "starting-questions.json"
+    bench.write_instructions(instructions, bench.benchmark.starting_questions)
+    options = [
+        *("--teacher", workbench.URL, "--images", bench.images, "--instructions", instructions),
+        *("--seed", seed, *options, *extra_options),
+    ]
+    if changes:
+        # A preview saves the settings that the options stand for.
+        preview = bench.run(f"{name}-preview", *options, "--preview")
+        settings = yaml.safe_load((preview / "cluster.yaml").read_text())
+        for section, values in changes.items():
+            settings[section] |= values
+        config = bench.work / f"{name}.yaml"
+        config.write_text(json.dumps(settings))
+        options = ["--config", config]
+    return json.loads((bench.run(name, *options) / "report.json").read_text())
+
+
+def costs(report):
+    times = [datetime.datetime.fromisoformat(phase["began"]) for phase in report["phases"]]
+    training = [cost for cost in report["costs"] if cost["phase"].startswith("tuning")]
+    return {
+        "requests": {usage["role"]: usage["requests"] for usage in report["tokens"]},
+        "training_answers": report["iterations"][-1]["pools"]["cache"],
+        "training_tokens": sum(cost["models"]["student"]["tokens_read"] for cost in training),
+        "minutes": round((times[-1] - times[0]).total_seconds() / 60, 1),
+    }
+
+
+def grades(bench, student, questions, name):
+    answers = bench.grade(student, questions, name)
+    return {
+        "accuracy": workbench.accuracy(answers),
+        "by_family": workbench.accuracy_by_family(answers),
+        "correct": "".join(str(int(answer.is_correct)) for answer in answers),
+    }
+
+
+def measure(bench, key, questions):
+    if key["arm"] == "untrained":
+        return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
+    report = train(bench, key["arm"], key["seed"], key["options"])
+    verdict = report["instruction_verdict"]
+    line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
+    name = f"{report['run']}-{key['questions']}"
+    return line | grades(bench, report["student"]["path"], questions, name)
+
+
+def require_frozen_questions(benchmark):
+    """Stops if the datasets of test-questions.tsv now give other test questions."""
+    lines = (workbench.HERE / "test-questions.tsv").read_text().splitlines()[1:]
+    frozen = [benchmarks.Question(*line.split("\t")) for line in lines]
+
+    def datasets(questions):
+        return {question.image.partition("/")[0] for question in questions}
+
+    current = benchmark.test_questions
+    if datasets(current) == datasets(frozen) and current != frozen:
+        raise SystemExit("the test questions differ from test-questions.tsv: check the datasets")
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    workbench.add_arguments(parser)
+    parser.add_argument("--arms", nargs="+", choices=ARMS, help="default: those of the benchmark")
+    parser.add_argument("--seeds", nargs="+", type=int, help="default: those of each arm")
+    parser.add_argument("--questions", choices=["test", "development"], default="test")
+    parser.add_argument("--options", type=str.split, default=[], help="more options of comd run")
+    parser.add_argument("--results", type=pathlib.Path, default=workbench.HERE / "results.jsonl")
+    return parser.parse_args()
+
+
+def main():
+    arguments = parse_arguments()
+    bench = workbench.Workbench(arguments)
+    require_frozen_questions(bench.benchmark)
+    questions = getattr(bench.benchmark, f"{arguments.questions}_questions")
+    datasets = sorted(folder.resolve().name for folder in arguments.folders)
+    scope = {"datasets": datasets, "questions": arguments.questions}
+
+    def recorded(key):
+        lines = benchmarks.read_lines(arguments.results) if arguments.results.exists() else []
+        return [line for line in lines if line | key == line]
+
+    seeds = SEEDS[arguments.benchmark]
+    runs = [{"arm": "untrained", "seed": None, "options": []}]
+    for arm in arguments.arms or seeds:
+        for seed in arguments.seeds or seeds.get(arm, [1]):
+            runs.append({"arm": arm, "seed": seed, "options": arguments.options})
+    for run in runs:
+        key = scope | run
+        if not recorded(key):
+            line = key | measure(bench, key, questions)
+            workbench.write_lines(arguments.results, [line], mode="a")
+
+    print(summary.text(recorded(scope), [question.image for question in questions]))
+    plot = bench.work / f"{arguments.questions}.svg"
+    summary.plot(recorded(scope), plot)
+    print(f"plot: {plot}")
+
+
+if __name__ == "__main__":
+    main()

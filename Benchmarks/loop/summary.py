@@ -1,0 +1,89 @@
+"""The table, the paired comparison and the plot of the lines that compare.py records."""
+
+import collections
+import random
+import statistics
+
+RESAMPLES = 4000
+
+
+def name(line):
+    return " ".join([line["arm"], *line["options"]])
+
+
+def paired_difference(pairs, images):
+    """The mean gain in accuracy, and the ends of its 95 % interval from resampling images.
+
+    The interval covers the choice of images, and not the choice of seeds.
+
+    Args:
+        pairs: for each seed, the grades of an arm and of its baseline, as strings of 0 and 1.
+        images: the image of each question.
+    """
+    gains = collections.Counter()
+    for grades, baseline in pairs:
+        for image, own, other in zip(images, grades, baseline, strict=True):
+            gains[image] += (int(own) - int(other)) / len(pairs)
+    questions = collections.Counter(images)
+    distinct = list(questions)
+
+    def mean(sample):
+        return sum(gains[image] for image in sample) / sum(questions[image] for image in sample)
+
+    generator = random.Random(0)
+    means = [mean(generator.choices(distinct, k=len(distinct))) for _ in range(RESAMPLES)]
+    quantiles = statistics.quantiles(means, n=40)
+    return mean(distinct), quantiles[0], quantiles[-1]
+
+
+def row(line):
+    cells = [name(line), line["seed"] or "", f"{100 * line['accuracy']:.1f}"]
+    if "verdict" not in line:
+        return cells + [""] * 5
+    value, lower, upper = (100 * line["verdict"]["after"][key] for key in ("value", "lower", "upper"))
+    cells += [f"{value:.0f} ({lower:.0f} to {upper:.0f})", sum(line["requests"].values())]
+    return cells + [line[key] for key in ("training_answers", "training_tokens", "minutes")]
+
+
+def comparisons(lines, images):
+    """Yields a sentence for each arm that shares a seed with plain distillation."""
+    grades = collections.defaultdict(dict)
+    for line in lines:
+        grades[name(line)][line["seed"]] = line["correct"]
+    baselines = [arm for arm in grades if arm.startswith("plain")]
+    for baseline in baselines:
+        for arm in (arm for arm in grades if arm not in baselines):
+            if seeds := sorted(grades[arm].keys() & grades[baseline].keys()):
+                pairs = [(grades[arm][seed], grades[baseline][seed]) for seed in seeds]
+                mean, lower, upper = (100 * value for value in paired_difference(pairs, images))
+                interval = f"95 % interval {lower:+.1f} to {upper:+.1f}"
+                yield f"{arm} minus {baseline}, seeds {seeds}: {mean:+.1f} points ({interval})"
+
+
+def text(lines, images):
+    header = ["arm", "seed", "accuracy (%)", "verdict (%)", "requests", "training answers"]
+    header += ["training tokens", "minutes"]
+    rows = [header, ["---"] * len(header), *map(row, lines)]
+    table = ["| " + " | ".join(map(str, cells)) + " |" for cells in rows]
+    note = "A stand-in server played teacher, judge and augmentor."
+    return "\n".join([*table, "", *comparisons(lines, images), note])
+
+
+def plot(lines, path):
+    from matplotlib import pyplot
+
+    figure, axes = pyplot.subplots(figsize=(7, 4), layout="constrained")
+    colors = {}
+    for line in lines:
+        label = None if name(line) in colors else name(line)
+        color = colors.setdefault(name(line), f"C{len(colors)}")
+        curve = line.get("curve", [])
+        requests = [point["requests"] for point in curve]
+        agreement = [100 * point["agreement"]["value"] for point in curve]
+        axes.plot(requests, agreement, ".:", color=color, alpha=0.6)
+        axes.plot(max(requests, default=0), 100 * line["accuracy"], "o", color=color, label=label)
+    axes.set_xlabel("requests for training data, to a stand-in teacher")
+    axes.set_ylabel("accuracy (%)")
+    axes.set_title(f"Circles: {lines[0]['questions']} questions. Dotted: a run's validation set.")
+    axes.legend()
+    figure.savefig(path)
