@@ -17,6 +17,8 @@ coordinator:
 #   chatml if it has those special tokens, otherwise to vicuna_v1 (student: vicuna_v1_stop).
 # precision: auto (the fastest of about equal accuracy on the coordinator's CPU; a run keeps
 #   its first choice), f32, bf16, or, except for the student, w8a8 or int8: docs/generation.md.
+# resolution: the longer side of the images in pixels, original (the default), or auto (1,024
+#   for the teacher, and chosen by measurement for the student).
 #
 # The teacher also acts as the judge and as the augmentor (which generates new instructions),
 # unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):
@@ -33,8 +35,8 @@ data:
   # conversations: data/conversations.json  # pretrain on these instead of captions
   # max_instructions: 1000              # use a seeded random sample of this size
   # max_captions: 10000
-  # The validation set for early stopping. Default: 5 % of the instructions, at most 500; none
-  # for fewer than 1,000 instructions.
+  # The validation set, for the verdict and early stopping. Default: a fifth of the
+  # instructions, up to 200; of over 4,000, a twentieth, up to 500; none for fewer than 50.
   # validation_size: 300
   # If the instructions file does not exist, the teacher generates this many for each image.
   # instructions_per_image: 3
@@ -63,9 +65,15 @@ data:
 
 method:
   iterations: 4
-  # preset: paper                       # follow the paper exactly: docs/results.md
-  # By default, each iteration augments a random sample of the dataset's size. With this key, it
-  # judges all instructions, and augments the difficult ones and at least this many in total.
+  # paper follows the paper exactly; small-teacher has prompts for a teacher of under 1B. Keys
+  # that are set below override the preset.
+  # preset: paper
+  # The instructions from which the augmentor writes new ones: difficult (mostly those that the
+  # student fails at), or random.
+  sources: difficult
+  # instructions_per_request: 4         # in one reply of the augmentor (paper: 1)
+  # The paper's rule instead of `sources`: judge all instructions, and augment the difficult
+  # ones, as many easy ones, and at least this many in total.
   # min_new_instructions: 6000
   # A limit on the requests of the whole run. If there are more instructions, each iteration
   # selects some: at random, or those on which the student is least sure. See docs/selection.md.
@@ -76,16 +84,19 @@ method:
   # this threshold (eq. 6).
   threshold: 0.33
   max_rouge_l: 0.7      # reject new instructions this similar to existing ones
+  # duplicates: rouge-l   # as in the paper; content-words keeps short questions that differ
   temperature: 0.5      # sampling temperature
   # expected (from the judge's logprobs), written (parsed from its reply), preference
   # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
-  scores: expected
+  # scores: expected
+  # long: short answers are compared directly. The default is all if you set a judge or scores.
+  # judged_answers: long
   check_judge: true     # use agreement instead of a judge that is no better than chance
-  judge_attempts: 3     # maximum attempts to get a parsable reply
+  # judge_attempts: 3   # to get a parsable reply; 1 under a limit
   train_on: all         # all instructions so far; or only the new ones (paper: new)
   samples: single-turn  # or one conversation per image (paper: multi-turn)
-  # fresh: new instructions are about captioned images that have none yet. same (paper): they
-  # are about the image of their seed instruction.
+  # fresh: new instructions are about images that have none yet: the captioned ones or, under a
+  # limit on requests, any in data.images. same (paper): about the image of their source.
   images: fresh
   # context: each user message of a record is asked after the record's earlier turns. split
   # (paper): it is asked alone.
@@ -156,8 +167,9 @@ finetune:
   #         target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj] }
 
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first four, {image}
-# marks the image's position. Put static text first: it is served from the prefix cache.
+# augmentor.txt, augmentor_list.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the
+# first five, {image} marks the image's position. Put static text first: it is served from the
+# prefix cache.
 # prompts: prompts
 
 # External commands that workers run for inference or fine-tuning, instead of the built-in

@@ -100,7 +100,13 @@ def write_settings(chosen, folder):
                     "images": str(data),
                     "validation_size": 0,
                 },
-                "method": {"iterations": 2},
+                # The peers replay single requests, and judge every answer.
+                "method": {
+                    "iterations": 2,
+                    "preset": "small-teacher",
+                    "sources": "random",
+                    "judged_answers": "all",
+                },
                 "max_new_tokens": {"answer": 128, "instruction": 64},
                 "verify": 0,
             }

@@ -13,7 +13,7 @@ data:
   captions: ../models/real-small/data/captions.json           # Flickr8k
   max_instructions: 64
   max_captions: 256
-method: { iterations: 1, judge_attempts: 2, seed: 1 }
+method: { preset: small-teacher, iterations: 1, judge_attempts: 2, seed: 1 }
 max_new_tokens: { answer: 48, judge: 48, instruction: 48 }
 pretrain: { batch_size: 16, learning_rate: 2e-3, virtual_ranks: 8, save_steps: 8 }
 finetune: { batch_size: 16, learning_rate: 2e-5, virtual_ranks: 8, save_steps: 4 }

@@ -20,15 +20,19 @@ RESULTS = run.HERE / "selection.jsonl"
 # One question per image, so that equal numbers of answers give equal numbers of steps.
 SIZE = {"count": 20000, "questions": 1, "captions": 4200, "evaluation": 60}
 BUDGET, ITERATIONS, VALIDATION, TEST = 4000, 5, 500, 2160
-LIMIT = {"method.max_teacher_requests": BUDGET + VALIDATION + TEST}
+LIMIT = {"method.max_teacher_requests": BUDGET + VALIDATION + TEST, "method.scores": "agreement"}
 # The open-ended arms are given only the first iteration's instructions.
 OPEN = {"data.max_instructions": BUDGET // ITERATIONS + VALIDATION}
 # A run with a judge cannot have a limit, so these are read off their curves at the budget.
-PAPER = OPEN | {"method.min_new_instructions": 0, "method.iterations": 4}
+PAPER = OPEN | {
+    "method.min_new_instructions": 0,
+    "method.iterations": 4,
+    "method.judged_answers": "all",
+}
 ARMS = {
     "random": LIMIT | {"method.selection": "random"},
     "margin": LIMIT | {"method.selection": "margin"},
-    "augment-random": OPEN | LIMIT,
+    "augment-random": OPEN | LIMIT | {"method.sources": "random"},
     "augment-paper": PAPER,
 }
 # The requests on which the student of an iteration depends. Equal requests are sent only once.

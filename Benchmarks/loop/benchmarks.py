@@ -17,8 +17,9 @@ import json
 import random
 from typing import NamedTuple
 
-import families
 from PIL import Image
+
+import families
 
 TRAINING_IMAGES = 402
 STARTING_QUESTIONS = 300

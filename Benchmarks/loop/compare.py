@@ -14,10 +14,11 @@ import datetime
 import json
 import pathlib
 
+import yaml
+
 import benchmarks
 import summary
 import workbench
-import yaml
 
 # What each arm adds to the command line, and what it changes in the settings that follow from it.
 # The default's three iterations train on a third, two thirds and all of its answers, which are as

@@ -40,7 +40,9 @@ def row(line):
     cells = [name(line), line["seed"] or "", f"{100 * line['accuracy']:.1f}"]
     if "verdict" not in line:
         return cells + [""] * 5
-    value, lower, upper = (100 * line["verdict"]["after"][key] for key in ("value", "lower", "upper"))
+    value, lower, upper = (
+        100 * line["verdict"]["after"][key] for key in ("value", "lower", "upper")
+    )
     cells += [f"{value:.0f} ({lower:.0f} to {upper:.0f})", sum(line["requests"].values())]
     return cells + [line[key] for key in ("training_answers", "training_tokens", "minutes")]
 

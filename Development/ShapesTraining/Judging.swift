@@ -60,7 +60,10 @@ public func asking(
     let instruction = Instruction(
       id: InstructionID(1), images: [placeholder], text: item.exercise.question.text,
       type: item.exercise.question.query.kind.type, lineage: .imported(record: "", turn: 0))
-    return (prompts.newInstruction(from: instruction, in: teacher.encoder.template), item.scene)
+    return (
+      prompts.newInstructions(AugmentorRequest(like: instruction), in: teacher.encoder.template),
+      item.scene
+    )
   }
   let replies = try teacher.answers(to: asked, maxTokens: 30, temperature: temperature)
   var result = AskingResult()

@@ -135,7 +135,7 @@ public struct LessonWriter: Sendable {
     let instruction = Instruction(
       id: InstructionID(1), images: [], text: old.text, type: old.query.kind.type,
       lineage: .imported(record: "", turn: 0))
-    let prompt = prompts.newInstruction(from: instruction, in: .plain)
+    let prompt = prompts.newInstructions(AugmentorRequest(like: instruction), in: .plain)
     return LessonItem(question: prompt.firstText, answer: new.text)
   }
 }

@@ -3,7 +3,7 @@ public import ComdFormats
 import ComdShapes
 
 /// The prompts that the models are trained on.
-public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference && $0 != .bootstrap }
+public let worldPromptRoles: [PromptRole] = [.system, .judge, .augmentor, .captions, .tasks]
 
 /// Special tokens, with the lowest ids in this order.
 private let specialTokens = ["<pad>", "<unk>", "<s>", "</s>", "<image>"]

@@ -16,8 +16,8 @@ struct ConsensusRecipe: Recipe {
 
   func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
     let data = try await readInstructions(run, inputs)
-    let instructions = data.firstPools.tuning
-    let evaluator = Evaluator(run, inputs, validation: data.validation)
+    let instructions = data.importedPools.tuning
+    let evaluator = Evaluator(run, inputs, validation: try data.validationSet())
     let sampling = RunPhase("sampling")
     run.progress.update { figures in
       figures.iterations = 1

@@ -28,6 +28,7 @@ enum LibraryWording {
     "out": "output",
     "pixel-range": "imageOptions.pixelRange",
     "precision": "precision",
+    "preset": "preset",
     "prompt": "prompt",
     "recall": "recall",
     "resolution": "resolution",

@@ -17,13 +17,14 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
   // Eq. 4: the tuning pool D_T and the cache pool D_C both start as the user's instructions. If
   // there are only images, the teacher first writes instructions about them (not in the paper).
   let data = try await readInstructions(run, inputs)
-  var pools = data.firstPools
-
   let teacher = InstructionTeacher(run, inputs)
-  let judge = Judge(run, inputs, teacher: teacher)
+  let judge = Judge(run, inputs, teacher: teacher, data: data)
   let augmentor = Augmentor(run, inputs, data: data)
   let trainer = VLMTrainer(run, inputs)
-  let evaluator = Evaluator(run, inputs, validation: data.validation)
+
+  // Not in the paper: a few example instructions are enough, because the augmentor adds more.
+  var pools = try await augmentor.completeFirstInstructions(data.importedPools)
+  let evaluator = Evaluator(run, inputs, validation: try data.validationSet())
 
   // Section 3.2: pretraining on filtered captions aligns the projector.
   var student = try await trainer.pretrainProjector(of: inputs.models.student)
@@ -56,15 +57,15 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
       continue
     }
 
-    // Section 3.3.2: the student answers D_C, and the judge scores both models' answers in both
-    // orders (eq. 5). The mean scores give each instruction's difficulty (eq. 6). Only a sample is
-    // judged if the difficulty decides nothing (paper: all of D_C).
+    // Section 3.3.2: the student answers a sample of D_C (paper: all of it). The judge scores both
+    // models' answers in both orders (eq. 5), unless they are short enough to be compared directly.
+    // The mean scores give each instruction's difficulty (eq. 6).
     try await judge.assessDifficulty(for: student, on: pools, iteration: iteration)
     if isLast { break }
 
-    // Section 3.3.3: the augmentor writes new instructions from random ones (paper: from the
-    // difficult ones, and as many easy ones). Those that pass the ROUGE-L filter replace D_T and
-    // join D_C.
+    // Section 3.3.3: the augmentor writes new instructions, mostly from the difficult ones and
+    // about new images (paper: from as many easy ones, about the same images). Those that are not
+    // duplicates replace D_T and join D_C.
     let written = try await augmentor.writeInstructions(from: pools, iteration: iteration)
     if written.isEmpty { return .nothingNew(afterIteration: iteration) }
     pools.refresh(withNumbered: written)

@@ -8,16 +8,25 @@ extension RunSettings {
   /// - Throws: a problem for each file that is not named after a prompt, cannot be read, or lacks
   ///   something that its role needs.
   public func loadPrompts() throws(SettingsError) -> PromptSet {
-    var set = try ComdSettings.loadPrompts(folder: prompts)
+    var set = try ComdSettings.loadPrompts(folder: prompts, preset: preset)
     if task != nil { set.system = "" }
     return set
+  }
+
+  /// Whether the user has a prompt for one new instruction, but none for a list of them.
+  public var hasOnlySingleAugmentorPrompt: Bool {
+    guard let prompts else { return false }
+    return isFile(prompts + "/" + PromptRole.augmentor.fileName)
+      && !isFile(prompts + "/" + PromptRole.augmentorList.fileName)
   }
 }
 
 /// The maximum size of a prompt file.
 private let promptBytesMax = 64 << 10
 
-func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
+func loadPrompts(folder: String?, preset: MethodPreset = .standard) throws(SettingsError)
+  -> PromptSet
+{
   var texts: [PromptRole: String] = [:]
   var problems: [SettingsProblem] = []
   if let folder {
@@ -38,7 +47,7 @@ func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
     }
   }
   do throws(PromptError) {
-    let prompts = try PromptSet(replacing: texts)
+    let prompts = try PromptSet(replacing: texts, preset: preset)
     if problems.isEmpty { return prompts }
   } catch {
     problems.append(

@@ -102,6 +102,9 @@ extension RunSettings {
       ("judge_attempts", method.judgeAttempts), ("turns", turns.rawValue),
       ("answers", answers.rawValue), ("check_judge", method.checksJudge),
       ("max_turns", method.turnsMax), ("max_instruction_chars", method.instructionCharactersMax),
+      ("preset", preset.rawValue), ("sources", method.sources.rawValue),
+      ("judged_answers", method.judgedAnswers.rawValue), ("duplicates", method.duplicates.rawValue),
+      ("instructions_per_request", method.instructionsPerRequest),
     ]
   }
 }

@@ -20,7 +20,14 @@ func readModels(
         classifier = readClassifier(model, places)
         return readPrecision(model, of: .student(path: ""), role)
       }
-      if model.entry("endpoint") == nil { return readModel(model, places, role) }
+      if model.entry("endpoint") == nil {
+        var local = readModel(model, places, role)
+        let hasResolution = !isTask && [.teacher, .student].contains(role)
+        if hasResolution, let resolution = model.value("resolution", .resolution) {
+          local?.resolution = resolution
+        }
+        return local
+      }
       endpoints[role] = readEndpoint(model, places, settings.task)
       return .endpoint
     }

@@ -34,6 +34,8 @@ func readRunSettings(_ root: Section, _ places: PathResolver, origin: RunSetting
   }
   if let data { settings.data = data }
 
+  if isTask { refuseInTask(root, "prompts") }
+  settings.prompts = readPrompts(root, places)
   root.section("method") { section in
     if isTask {
       readTaskMethod(section, into: &settings)
@@ -46,8 +48,6 @@ func readRunSettings(_ root: Section, _ places: PathResolver, origin: RunSetting
   settings.maxTokens = limits
   settings.task?.definition.maxTokens = limits.answer
   root.section("pretrain") { readPretraining($0, origin: origin, into: &settings) }
-  if isTask { refuseInTask(root, "prompts") }
-  settings.prompts = readPrompts(root, places)
   settings.timing = root.section("timing", readTiming)
   settings.evaluate = root.list("evaluate") { readEvaluation($0, places) }.compactMap(\.self)
   if root.entry("engine") != nil { settings.engine = root.section("engine", readEngine) }
@@ -151,43 +151,57 @@ private func readTaskMethod(_ section: Section, into settings: inout RunSettings
 }
 
 private func readCompetitiveMethod(_ section: Section, into settings: inout RunSettings) {
-  var method = Method()
-  section.take("iterations", .integer(0...1_000), into: &method.iterations)
-  section.take("threshold", .number(0...10), into: &method.threshold)
-  method.minNewInstructions = section.value("min_new_instructions", .integer(0...10_000_000))
-  section.take("max_rouge_l", .number(above: 0, to: 1), into: &method.rougeLMax)
-  section.take("temperature", .number(0...10), into: &method.temperature)
-  section.take("judge_attempts", .integer(1...100), into: &method.judgeAttempts)
-  section.take("seed", .seed, into: &method.seed)
-  section.take("max_turns", .integer(1...1_000), into: &method.turnsMax)
-  section.take(
-    "max_instruction_chars", .integer(1...100_000), into: &method.instructionCharactersMax)
-  method.checksJudge = section.value("check_judge", .flag) ?? true
-  method.maxTeacherRequests = section.value(
+  settings.use(section.value("preset", .oneOf) ?? .standard)
+  section.take("iterations", .integer(0...1_000), into: &settings.method.iterations)
+  section.take("temperature", .number(0...10), into: &settings.method.temperature)
+  section.take("seed", .seed, into: &settings.method.seed)
+  section.take("max_turns", .integer(1...1_000), into: &settings.method.turnsMax)
+  settings.method.maxTeacherRequests = section.value(
     "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange))
-  readSelection(section, into: &method)
-  let isPaper = section.value("preset", .oneOf) == MethodPreset.paper
-  if isPaper {
-    settings.trainOn = .new
-    settings.samples = .multiTurn
-    settings.images = .same
-    settings.turns = .split
-    method.minNewInstructions = method.minNewInstructions ?? 0
-  }
-  // Under a limit, requests go to a judge only if the user asks for one.
-  if method.maxTeacherRequests != nil, !isPaper { settings.scores = .agreement }
-  section.take("scores", .oneOf, into: &settings.scores)
-  method.paysJudge = method.maxTeacherRequests != nil && settings.scores != .agreement
-  if method.paysJudge, section.entry("judge_attempts") == nil { method.judgeAttempts = 1 }
-  settings.method = method
   section.take("train_on", .oneOf, into: &settings.trainOn)
   section.take("samples", .oneOf, into: &settings.samples)
-  section.take("images", .oneOf, into: &settings.images)
   section.take("turns", .oneOf, into: &settings.turns)
   section.take("answers", .oneOf, into: &settings.answers)
-  if method.paysJudge, settings.answers == .references {
-    let problem = "max_teacher_requests cannot cover judging all references: set scores: agreement"
-    section.note(.conflict(problem), "answers")
+  readSelection(section, into: &settings.method)
+  readJudging(section, into: &settings)
+  readAugmenting(section, into: &settings)
+}
+
+private func readJudging(_ section: Section, into settings: inout RunSettings) {
+  section.take("scores", .oneOf, into: &settings.scores)
+  section.take("threshold", .number(0...10), into: &settings.method.threshold)
+  section.take("check_judge", .flag, into: &settings.method.checksJudge)
+  // A limit would have to keep requests back for every possible retry.
+  if settings.method.maxTeacherRequests != nil { settings.method.judgeAttempts = 1 }
+  section.take("judge_attempts", .integer(1...100), into: &settings.method.judgeAttempts)
+
+  let asksForJudge = settings.judge != nil || section.entry("scores") != nil
+  if asksForJudge { settings.method.judgedAnswers = .all }
+  section.take("judged_answers", .oneOf, into: &settings.method.judgedAnswers)
+  // Without a judge, no requests are reserved for one.
+  if settings.scores == .agreement { settings.method.judgedAnswers = .long }
+}
+
+private func readAugmenting(_ section: Section, into settings: inout RunSettings) {
+  if let count = section.value("min_new_instructions", .integer(0...10_000_000)) {
+    settings.method.minNewInstructions = count
+  }
+  section.take("sources", .oneOf, into: &settings.method.sources)
+  section.take("images", .oneOf, into: &settings.images)
+  section.take("duplicates", .oneOf, into: &settings.method.duplicates)
+  section.take("max_rouge_l", .number(above: 0, to: 1), into: &settings.method.rougeLMax)
+  section.take(
+    "max_instruction_chars", .integer(1...100_000),
+    into: &settings.method.instructionCharactersMax)
+
+  // The built-in prompt for lists must not take the place of the user's own augmentor.txt.
+  if settings.hasOnlySingleAugmentorPrompt || settings.images == .same {
+    settings.method.instructionsPerRequest = 1
+  }
+  let key = "instructions_per_request"
+  section.take(key, .integer(1...16), into: &settings.method.instructionsPerRequest)
+  if settings.images == .same, settings.method.instructionsPerRequest > 1 {
+    section.note(.conflict("with `images: same`, each source needs its own request: set 1"), key)
   }
 }
 

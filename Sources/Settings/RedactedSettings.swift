@@ -99,6 +99,7 @@ extension RunSettings {
           ("path", quoted(model.hubName?.description ?? model.path)),
           ("chat_template", model.chatTemplateName),
           ("precision", model.precisionName),
+          ("resolution", model.resolution == .original ? nil : model.resolution),
         ])
       }
     }

@@ -13,6 +13,9 @@ public struct RunSettings: Hashable, Sendable {
   public var models: ModelsSettings
   /// If set, the student is a classifier, and `models.student` has only its precision.
   public var classifier: ClassifierSettings?
+  /// Set when the models are resolved: the precision in which the student answers, which may be too
+  /// low to train in. Nil for the precision of `models.student`.
+  public var answeringPrecision: Precision?
   /// Judge and augmentor, if they are not the teacher.
   public var judge: ModelSettings?
   public var augmentor: ModelSettings?
@@ -29,6 +32,8 @@ public struct RunSettings: Hashable, Sendable {
   public var task: TaskSettings?
   public var reading = ReadingSettings()
   public var method: Method
+  /// Chooses the built-in prompts. `use(_:)` also applies its other settings.
+  public private(set) var preset = MethodPreset.standard
   public var scores = ScoreSource.expected
   public var trainOn = TrainingScope.all
   public var samples = SampleFormat.singleTurn
@@ -61,6 +66,32 @@ public struct RunSettings: Hashable, Sendable {
     finetune = Self.finetuneDefault(seed: method.seed)
   }
 
+  /// Changes the default settings of the method to those of a preset.
+  public mutating func use(_ preset: MethodPreset) {
+    self.preset = preset
+    switch preset {
+    case .standard: break
+    case .smallTeacher: method.instructionsPerRequest = 1
+    case .paper:
+      trainOn = .new
+      samples = .multiTurn
+      images = .same
+      turns = .split
+      method.minNewInstructions = 0
+      method.judgedAnswers = .all
+      method.instructionsPerRequest = 1
+      method.duplicates = .rougeL
+    }
+  }
+
+  /// The student's input. A task has this setting in its own section.
+  public var studentResolution: TaskSettings.Resolution {
+    get { task?.resolution ?? models.student.resolution }
+    set {
+      if task == nil { models.student.resolution = newValue } else { task?.resolution = newValue }
+    }
+  }
+
   /// The model configured for a role; nil if the teacher fills the role.
   public func model(of role: ModelRole) -> ModelSettings? {
     switch role {
@@ -88,8 +119,10 @@ public struct RunSettings: Hashable, Sendable {
         case .judge: maxTokens.judge
         case .augmentor: maxTokens.instruction
         }
+      // A task builds its own requests to the student, and uses these only for benchmarks.
+      let answering = role == .student && task == nil ? answeringPrecision : nil
       return RoleSettings(
-        engine?.serve == nil ? model.chatTemplate : .messages, model.precision,
+        engine?.serve == nil ? model.chatTemplate : .messages, answering ?? model.precision,
         sampling: RoleSampling(temperature: method.temperature, maxTokens: limit))
     }
   }
@@ -102,6 +135,7 @@ public struct RunSettings: Hashable, Sendable {
     trial.data.validationSize = 0
     trial.method.iterations = 1
     trial.task = nil
+    trial.studentResolution = .original
     trial.minSteps = MinSteps()
     trial.method.maxTeacherRequests = nil
     trial.method.checksJudge = false
@@ -185,6 +219,9 @@ public struct ModelSettings: Hashable, Sendable {
   public var precision = Precision.f32
   /// No precision is configured, so `precision` is replaced by the one that the run chooses.
   public var usesDefaultPrecision = true
+  /// The longer side to which the images of teacher or student are limited, in a run without a
+  /// task.
+  public var resolution = TaskSettings.Resolution.original
 
   /// The value of `precision` in a config file that asks for the default.
   public static let defaultPrecisionName = "auto"
@@ -258,11 +295,15 @@ public struct DataSettings: Hashable, Sendable {
     self.images = images
   }
 
-  /// The validation set size for a dataset of `questions` instructions. Below 1,000 the default is
-  /// 0, because 50 examples are too few to distinguish iterations.
+  /// A smaller validation set says little about single skills.
+  public static let usefulValidationSize = 200
+
+  /// The validation set size for a dataset of `questions` instructions. The default is a fifth, up
+  /// to 200, or a twentieth of a large dataset, up to 500. Fewer than 50 are all trained on.
   public func validationSize(of questions: Int) -> Int {
     if let validationSize { return validationSize }
-    return questions < 1_000 ? 0 : min(questions / 20, 500)
+    if questions < 50 { return 0 }
+    return max(min(questions / 5, Self.usefulValidationSize), min(questions / 20, 500))
   }
 
   /// Without captions or conversations, projector pretraining is skipped.

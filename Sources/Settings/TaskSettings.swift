@@ -1,5 +1,5 @@
 import ComdDistillation
-public import ComdDomain
+import ComdDomain
 public import ComdFormats
 import Foundation
 import ComdSchemas
@@ -90,9 +90,6 @@ public struct TaskSettings: Hashable, Sendable {
   public var pixelMapping = PixelMapping.standard
   /// Set when the models are resolved, if that limit has changed the teacher.
   public var limitedSide: Int?
-  /// Set when the models are resolved: the precision in which the student answers, which may be too
-  /// low to train in.
-  public var studentPrecision: Precision?
   /// Set when the models are resolved, if the student pads images: its `paddedTiles`.
   public var paddedTiles: Int?
   /// Likewise, whether it trims them.

@@ -1,4 +1,5 @@
 import Comd
+import ComdDistillation
 import Foundation
 import ComdLocks
 import ComdShapes
@@ -104,6 +105,7 @@ struct LibraryTests {
       ("iterations", { $0.iterations = -1 }), ("need a `prompt`", { $0.prompt = nil }),
       ("need a URL", { $0.teacher.servedModel = "m" }),
       ("only one of", { $0.instructionsPerImage = 2 }),
+      ("`preset` is for a run without", { $0.preset = .paper }),
       ("secret", { $0.teacher = Teacher("http://me:madeUp01234@127.0.0.1:1/v1") }),
     ]
     for (message, change) in changes {

@@ -90,31 +90,56 @@ struct RunOptionsTests {
 
   @Test("without a prompt mean what the same keys of a config file mean")
   func loop() throws {
-    let data =
-      "data: { images: /photos, instructions: /runs/a/questions.json, instructions_per_image: 3 }"
-    try expect(data) { _ in }
-    try expect(
-      """
-      data: { images: /photos, instructions: /q.json }
-      method: { max_teacher_requests: 500 }
-      finetune: { batch_size: 8, min_steps: 15 }
-      """
-    ) { ($0.instructions, $0.maxTeacherRequests) = ("/q.json", 500) }
+    func expect(data: String, method: String, _ change: (inout RunOptions) -> Void) throws {
+      var options = RunOptions(teacher: Teacher(model), images: "/photos")
+      options.student = model
+      options.iterations = 2
+      change(&options)
+      let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+      #expect(try RunSettings.parse(settings.redacted, file: "/a.yaml") == settings)
+
+      var configured = try RunSettings.parse(
+        """
+        run: a
+        models:
+          teacher: { path: \(model), resolution: auto }
+          student: { path: \(model), resolution: auto }
+        data: { images: /photos, \(data) }
+        method: { iterations: 2, \(method) }
+        """, file: "/a.yaml")
+      // Only options fit the fine-tuning to the size of the run.
+      configured.finetune = settings.finetune
+      configured.minSteps = settings.minSteps
+      #expect(configured == settings, "\(method)")
+    }
+    let generated = "instructions: /runs/a/questions.json, instructions_per_image: 3"
+    try expect(data: generated, method: "max_teacher_requests: 2000") { _ in }
+    for preset in MethodPreset.allCases {
+      let method = "max_teacher_requests: 500, preset: \(preset.rawValue)"
+      try expect(data: "instructions: /q.json", method: method) {
+        $0.instructions = "/q.json"
+        $0.maxTeacherRequests = 500
+        $0.preset = preset
+      }
+    }
   }
 
   @Test("refuse a resolution that would shrink the student, and say what to do instead")
   func lessThanTile() throws {
+    let folder = try TemporaryFolder()
     func refusal(prompt: String?) -> String {
       var options = RunOptions(teacher: Teacher(model), images: "/photos", prompt: prompt)
       options.student = model
       options.resolution = .pixels(8)
       let error = #expect(throws: ComdError.self) {
-        try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+        let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+        // Without a prompt, the resolution is checked when the models are resolved.
+        if prompt == nil { _ = try settings.withModels(of: folder.path("run"), Reporter { _ in }) }
       }
       return error?.description ?? ""
     }
     #expect(refusal(prompt: "Why?").contains("Use 16 or more"))
-    #expect(refusal(prompt: nil).contains("comd model convert --image-side"))
+    #expect(refusal(prompt: nil).contains("Use 16 or more"))
   }
 
   @Test("drop what shrank the student of an earlier run, with a warning", arguments: [8, 16])

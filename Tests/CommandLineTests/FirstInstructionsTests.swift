@@ -163,7 +163,7 @@ private func reply(_ request: String) -> ScriptedServer.Response {
   .json(completion("q\(request.firstMatch(of: /"seed": ?(\d+)/)?.1 ?? "")"))
 }
 
-private let firstPrompt = "Write one question about this image"
+private let firstPrompt = "Write one question or instruction that a user might have"
 
 extension ScriptedServer {
   /// The requests for first instructions, with the built-in prompt.

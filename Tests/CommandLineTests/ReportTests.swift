@@ -88,7 +88,7 @@ struct ReportTests {
     #expect(throws: ComdError.self) { try RunReport(json: json, path: "report.json") }
   }
 
-  @Test("describes the saved student, and warns if it is worse", arguments: [0.375, 0.75])
+  @Test("shows the change up to the saved student, and not the last", arguments: [0.375, 0.75])
   func saved(before: Double) throws {
     let json = exampleReport.replacing("shapes", with: RunReport.validationSet)
       .replacing("0.375", with: "\(before)").replacing("0.625", with: "0.25")
@@ -96,9 +96,7 @@ struct ReportTests {
     let report = try RunReport(json: Data(json.utf8), path: "report.json")
     #expect(report.evaluationRuns[0].change(nil)?.after == 0.5)
     let text = reportText(report)
-    #expect(text.contains("iteration is 1; its student is saved"))
-    #expect(text.contains("teacher is 50.0 % on the validation set"))
-    #expect(text.contains("made it worse") == (before > 0.5))
+    #expect(text.contains(before > 0.5 ? "-25.0" : "+12.5"))
     #expect(text.contains("accuracy, validation set") && !text.contains(RunReport.validationSet))
   }
 

@@ -33,6 +33,7 @@ struct RunCommandTests {
       if let name = option.3 { words.append(values[String(name)] ?? file) }
       if option.1 == "--instructions-per-image" { words[1] = "3" }
       if option.1 == "--group-by" { words[1] = "folder" }
+      if option.1 == "--preset" { words[1] = "paper" }
       if option.1 == "--alpha" { words[1] = "ignore" }
       let command = try RunCommand.parse(["--config", file, "--dir", folder.path("run")] + words)
       let error = await #expect(throws: ValidationError.self, "\(words)") {

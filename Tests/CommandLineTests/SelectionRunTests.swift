@@ -71,8 +71,11 @@ struct SelectionRunTests {
       models:
         teacher: { endpoint: "\(server.url)", model: m }
         student: { path: \(TaskTrial.models)/student, chat_template: plain }
-      data: { images: data/images, instructions: written.json, instructions_per_image: 1 }
-      method: { iterations: 3, max_teacher_requests: 158, selection: margin }
+      data: { images: data/images, instructions: written.json, instructions_per_image: 1,
+              validation_size: 0 }
+      # Of the limit, 8 requests are kept back for retries and 6 for a preview.
+      method: { iterations: 3, max_teacher_requests: 164, selection: margin, scores: agreement,
+                instructions_per_request: 1, sources: random }
       max_new_tokens: { answer: 4 }
       evaluate: [ { name: exact-match, path: test.jsonl } ]
       """)

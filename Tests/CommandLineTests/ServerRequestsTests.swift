@@ -7,12 +7,12 @@ import Testing
 
 @Suite("The estimate of a run's requests to endpoints")
 struct ServerRequestsTests {
-  private func requests(_ method: String) throws -> [String: Int] {
+  private func requests(_ method: String, perRequest: Int = 1) throws -> [String: Int] {
     let settings = try RunSettings.parse(
       """
       models: { teacher: { endpoint: "http://127.0.0.1:1/v1", model: m }, student: { path: s } }
       data: { instructions: i, images: p }
-      method: { \(method) }
+      method: { \(method), instructions_per_request: \(perRequest) }
       """, file: "/there/cluster.yaml")
     var inputs = InputReport()
     (inputs.questions, inputs.validation) = (100, 7)
@@ -30,6 +30,12 @@ struct ServerRequestsTests {
     #expect(
       try requests("iterations: 3, preset: paper")
         == ["teacher": 107, "judge": 2 * 244, "augmentor": 200])
+  }
+
+  @Test("counts one request to the augmentor for each list")
+  func lists() throws {
+    let counts = try requests("iterations: 4, scores: agreement", perRequest: 4)
+    #expect(counts == ["teacher": 407, "augmentor": 75])
   }
 
   @Test("does not overflow with the largest values that the settings allow")

@@ -89,14 +89,18 @@ struct WorldRunTests {
 
   private struct Manifest: Decodable { var kernel_set: String }
 
-  /// The demo's settings, over two iterations and with data of its own.
+  /// The demo's settings, with other data, two iterations and a judge for all answers.
   private func settings(in folder: String, data: String) throws -> String {
+    let method = """
+      iterations: 2, min_new_instructions: 12600, turns: split, seed: 1, judged_answers: all, \
+      duplicates: rouge-l
+      """
     let demo = top + "/Examples/shapes"
     let text = try String(contentsOfFile: demo + "/cluster.yaml", encoding: .utf8)
       .replacing("../../runs/shapes-data", with: data)
       .replacing("../../Models", with: top + "/Models")
       .replacing("prompts: prompts", with: "prompts: \(demo)/prompts")
-      .replacing("iterations: 3", with: "iterations: 2")
+      .replacing(/\nmethod: \{[^}]*\}/, with: "\nmethod: { \(method) }")
     let path = folder + "/cluster.yaml"
     try text.write(toFile: path, atomically: true, encoding: .utf8)
     return path

@@ -9,11 +9,16 @@ import Testing
 
 private let benchmark = "evaluate: [ { name: exact-match, path: benchmark.jsonl } ]"
 
+private let judgingOnce = "iterations: 1, judged_answers: all"
+
+/// A run whose judge also sees short answers, and whose augmentor gets one random source at a time.
 private func finished(
-  instructions: Int, data: String = "", method: String = "iterations: 1", extra: String = "",
+  instructions: Int, data: String = "validation_size: 0,", method: String = "iterations: 1",
+  extra: String = "",
   reply: @escaping @Sendable (Job) -> String? = \.distinctText,
   change: (inout RunSettings) -> Void = { _ in }
 ) async throws -> (run: MemoryRun, outcome: Outcome) {
+  let method = "judged_answers: all, instructions_per_request: 1, sources: random, " + method
   let inputs = try TinyInputs(instructions: instructions, data: data, method: method, extra: extra)
   let run = try MemoryRun(inputs, Workers(saying: reply))
   change(&run.settings)
@@ -21,8 +26,6 @@ private func finished(
 }
 
 extension MemoryRun {
-  fileprivate func count(of role: ModelRole) -> Int { events.jobs.count { $0.role == role } }
-
   fileprivate func hasWarned(_ text: String) -> Bool {
     events.warnings.contains { $0.contains(text) }
   }
@@ -186,7 +189,8 @@ struct JudgeTests {
 
   @Test("is asked about an instruction as soon as the student has answered it")
   func overlap() async throws {
-    let run = try MemoryRun(TinyInputs(instructions: 8), Workers(saying: \.distinctText))
+    let inputs = try TinyInputs(instructions: 8, method: judgingOnce)
+    let run = try MemoryRun(inputs, Workers(saying: \.distinctText))
     run.workers.seed = nil
     run.workers.window = 4
     try await run.finish()
@@ -252,7 +256,7 @@ struct JudgeTests {
 
   @Test("has its scores taken as numbers, and not from the text")
   func typedScores() async throws {
-    let run = try MemoryRun(TinyInputs(instructions: 1))
+    let run = try MemoryRun(TinyInputs(instructions: 1, method: judgingOnce))
     run.workers.reply = { job in
       var result = GenerationResult(saying: job.role == .judge ? "no numbers" : job.distinctText)
       if job.role == .judge { result.scores = JudgeScores(7.43, 2.08) }
@@ -425,26 +429,16 @@ struct RequestEconomyTests {
 
   @Test("share an iteration's requests with the teacher")
   func limit() async throws {
-    let (run, _) = try await run(reply: \.distinctText, limit: 100)
+    let (run, _) = try await run("scores: agreement, max_teacher_requests: 100")
     #expect(run.count(of: .augmentor) == 15 && run.count(of: .teacher) == 70 + 15)
   }
 
   @Test("augment the difficult instructions first if the limit does not cover the easy ones")
   func difficultFirst() async throws {
-    let (run, _) = try await run(
-      "min_new_instructions: 0",
-      reply: { job in
-        job.judgment != nil && job.label.index > 10 ? "9 9" : job.distinctText
-      }, limit: 90)
+    let method = "min_new_instructions: 0, scores: agreement, max_teacher_requests: 90"
+    let (run, _) = try await run(method) { job in
+      job.role != .augmentor && job.label.index > 10 ? "an answer" : job.distinctText
+    }
     #expect(run.jobs(of: .newInstructions(iteration: 1)).map(\.label.index) == Array(1...10))
-  }
-
-  /// The limit does not cover the judge, as if that were a local model.
-  private func run(_ method: String = "", reply: @escaping @Sendable (Job) -> String?, limit: Int)
-    async throws -> (run: MemoryRun, outcome: Outcome)
-  {
-    try await finished(
-      instructions: 70, method: "iterations: 2, \(method)",
-      reply: reply, change: { $0.method.maxTeacherRequests = limit })
   }
 }

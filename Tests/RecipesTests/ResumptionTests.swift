@@ -14,6 +14,8 @@ enum Scenario: CaseIterable, Sendable {
   /// The paper's loop, with pretraining, the judge's trial, a validation set and a benchmark.
   case paper
   case bootstrapping
+  /// Under a limit, the augmentor writes lists, and completes the first pool and validation set.
+  case lists
   /// More instructions than the teacher may answer.
   case candidates
   case taskWithVLM
@@ -30,10 +32,18 @@ enum Scenario: CaseIterable, Sendable {
         instructions: 16, data: "captions: captions.json, validation_size: 2,",
         method: "iterations: 2, preset: paper",
         extra: "evaluate: [ { name: exact-match, path: benchmark.jsonl } ]")
-    case .bootstrapping: try TinyInputs(bootstrapping: 3, perImage: 2, method: "iterations: 2")
+    case .bootstrapping:
+      try TinyInputs(
+        bootstrapping: 3, perImage: 2,
+        method: "iterations: 2, judged_answers: all, instructions_per_request: 1, sources: random")
+    case .lists:
+      try TinyInputs(
+        instructions: 8, unusedImages: 32,
+        method: "iterations: 2, max_teacher_requests: 240, judged_answers: all, sources: difficult")
     case .candidates:
       try TinyInputs(
-        instructions: 60, method: "iterations: 3, selection: margin, max_teacher_requests: 40")
+        instructions: 60, data: "validation_size: 0,",
+        method: "iterations: 3, selection: margin, max_teacher_requests: 40")
     case .taskWithVLM:
       try TinyInputs(
         images: 70, isClassifier: false, task: "max_teacher_requests: 50",
@@ -56,7 +66,7 @@ enum Scenario: CaseIterable, Sendable {
   /// The kinds of phase in which workers compute results.
   var phasesWithJobs: [String] {
     switch self {
-    case .paper: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
+    case .paper, .lists: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
@@ -73,6 +83,7 @@ enum Scenario: CaseIterable, Sendable {
     case .candidates, .taskWithVLM, .taskWithClassifier: [.betweenCalls, .afterNextWrite, .late]
     // These share the code of their phases with `paper` and `activeLearning`.
     case .bootstrapping, .labeling: [.late]
+    case .lists: kind == "augmenting" ? [.atOnce, .betweenCalls, .afterNextWrite, .late] : [.late]
     }
   }
 
@@ -81,7 +92,9 @@ enum Scenario: CaseIterable, Sendable {
     let unreadable = TinyInputs.image(40)
     let reply: @Sendable (Job) -> GenerationResult? = { job in
       let isUnreadable = job.request.image == unreadable
-      let fails = job.label.index == 3 && job.role != .judge
+      // A wrong list moves the validation questions after it to other indices.
+      let mayFail = self != .lists || job.role == .augmentor || job.label.array == .teacherAnswers
+      let fails = job.label.index == 3 && job.role != .judge && mayFail
       return isUnreadable || fails ? nil : job.plausibleResult
     }
     return Workers(reply: reply, window: self == .labeling ? 128 : 16, seed: seed)
@@ -139,6 +152,7 @@ struct ResumptionTests {
     #expect(reference.outcome.ends(with: .allIterations), "\(reference.outcome.completion ?? "")")
     #expect(Set(reference.events.computed.map(\.phase.kind)) == Set(scenario.phasesWithJobs))
     #expect(reference.events.repeated == [])
+    #expect(reference.events.phases.contains(.augmenting(0)) == (scenario == .lists))
     for (seed, window) in [(2, 3), (3, 4_096)] as [(UInt64, Int)] {
       let run = try reference.anotherRun(seed: seed)
       run.workers.window = window
@@ -175,9 +189,11 @@ struct ResumptionTests {
     }
   }
 
-  @Test("recovers from wrong results while it is killed again and again")
-  func retractedAndInterrupted() async throws {
-    let reference = try await Reference(.paper)
+  @Test(
+    "recovers from wrong results while it is killed again and again",
+    arguments: [Scenario.paper, .lists])
+  func retractedAndInterrupted(scenario: Scenario) async throws {
+    let reference = try await Reference(scenario)
     let run = try reference.anotherRun(seed: 6)
     run.workers.fault = Fault(detection: .late) { _, _ in true }
     #expect(try await run.finish(killedAfter: 3).differences(from: reference.outcome) == [])

@@ -63,7 +63,7 @@ struct TaskRecipeTests {
   @Test("asks the untrained student like a teacher, and no model without the image")
   func requests() async throws {
     let run = try MemoryRun(Scenario.taskWithVLM.inputs())
-    run.settings.task?.studentPrecision = .w8a8
+    run.settings.answeringPrecision = .w8a8
     run.settings.task?.calibrates = true
     try await run.finish()
     let task = try #require(run.settings.task).definition

@@ -99,7 +99,8 @@ struct ReadingTests {
         method: { iterations: 0, threshold: 1, max_rouge_l: 1, temperature: 0,
                   judge_attempts: 1, seed: 18446744073709551615, max_turns: 3,
                   max_instruction_chars: 99, train_on: new, samples: multi-turn,
-                  images: same, turns: split, answers: references }
+                  images: same, turns: split, answers: references, sources: random,
+                  judged_answers: all, duplicates: rouge-l, instructions_per_request: 1 }
         filters: { repetition: false, truncated: true, confidence: 0.25, command: "./keep.py" }
         max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
         finetune: { batch_size: 2, learning_rate: 1.5e-3, warmup_ratio: 0, num_train_epochs: 3,
@@ -120,11 +121,14 @@ struct ReadingTests {
     #expect(settings.run == "r-1")
     #expect(settings.coordinator.control.zeroMQ == "tcp://[::1]:*")
     #expect(settings.coordinator.dashboard == nil)
-    #expect(
-      settings.method
-        == Method(
-          iterations: 0, threshold: 1, rougeLMax: 1, temperature: 0, judgeAttempts: 1, seed: .max,
-          turnsMax: 3, instructionCharactersMax: 99))
+    var method = Method(
+      iterations: 0, threshold: 1, rougeLMax: 1, temperature: 0, judgeAttempts: 1, seed: .max,
+      turnsMax: 3, instructionCharactersMax: 99)
+    method.sources = .random
+    method.judgedAnswers = .all
+    method.duplicates = .rougeL
+    method.instructionsPerRequest = 1
+    #expect(settings.method == method)
     #expect(settings.trainOn == .new)
     #expect(settings.samples == .multiTurn)
     #expect(settings.images == .same)

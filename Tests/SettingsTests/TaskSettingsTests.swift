@@ -65,11 +65,9 @@ struct TaskSettingsTests {
       method: { max_teacher_requests: 1000, preset: paper
       """
     let settings = try RunSettings.parse(loop + " }", file: "/a.yaml")
-    #expect(settings.method.paysJudge && settings.scores != .agreement)
+    #expect(settings.method.judgedAnswers == .all && settings.scores != .agreement)
     #expect(try RunSettings.parse(settings.redacted, file: "/b.yaml").method == settings.method)
-    #expect(throws: SettingsError.self) {
-      try RunSettings.parse(loop + ", answers: references }", file: "/a.yaml")
-    }
+    #expect(problems(loop + ", answers: references }").isEmpty)
   }
 
   @Test("refuse what a task would ignore")

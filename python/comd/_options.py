@@ -68,6 +68,7 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
         instructions: a dataset of instructions, for a run without a prompt.
         captions: captioned images, for projector pretraining and for new instructions.
         instructions_per_image: how many instructions the teacher generates for an image.
+        preset: for a run without a prompt, the method of the paper, or prompts for a small teacher.
         resolution: the student's image resolution in pixels, or as for `--resolution`.
         learning_rate: the peak learning rate of fine-tuning.
         seed: the seed of the split, of training and of sampling.
@@ -85,6 +86,7 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
     instructions: StrPath | None
     captions: StrPath | None
     instructions_per_image: int | None
+    preset: Literal["standard", "paper", "small-teacher"] | None
     resolution: int | str | None
     learning_rate: float | None
     seed: int | None

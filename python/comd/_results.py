@@ -110,14 +110,16 @@ class Report:
 
         Args:
             table: a list of the report, such as `iterations`, `workers` or `tokens`, or of its
-                verdict: `classes`, `fields`, `tags` or `disagreements`.
+                verdict: `classes`, `fields`, `tags` or `disagreements` for a task, and otherwise
+                `skills` or `curve`.
 
         Raises:
             LookupError: the report has no such table.
         """
+        verdict = self.data.get("verdict") or self.data.get("instruction_verdict", {})
         tables = {
             name: rows
-            for name, rows in (self.data.get("verdict", {}) | self.data).items()
+            for name, rows in (verdict | self.data).items()
             if isinstance(rows, list) and all(isinstance(row, dict) for row in rows)
         }
         if table not in tables:

@@ -6,8 +6,9 @@ import ComdStore
 struct LearningCurve {
   private var points: [(answers: Int, evaluation: RunReport.Evaluation)] = []
 
-  /// Nil with fewer than two iterations.
+  /// Nil with fewer than two iterations. The verdict on instructions has its own curve.
   init?(_ report: RunReport) {
+    if report.instructionVerdict != nil { return nil }
     let set = report.evaluationRuns.first { $0.name == RunReport.validationSet }
     var answers = 0
     for iteration in report.iterations {

@@ -16,9 +16,10 @@ func reportPage(
   image: (Digest) -> [UInt8]? = { _ in nil }
 ) -> String {
   let results = """
+    \(report.instructionVerdict.map { $0.html(image: image) + "<h2>The run</h2>" } ?? "")
     <p class="summary">\(escaped(summary(of: report).joined(separator: " ")))</p>
     <section class="charts">\(charts(report).joined(separator: "\n"))</section>
-    \(report.evaluationRuns.map(accuracyTable).joined(separator: "\n"))
+    \(report.setsBesideVerdict.map(accuracyTable).joined(separator: "\n"))
     """
   let body = """
     <h1>\(escaped(report.run))</h1>
@@ -28,6 +29,7 @@ func reportPage(
     \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
     \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
     \(examples)
+    <h1>Appendix</h1>
     \(htmlTable("Iterations", iterationTable(report)))
     \(htmlTable("Tokens and images", CostTables(report.costs ?? []).tokens))
     \(htmlTable("Time breakdown", CostTables(report.costs ?? []).seconds))
@@ -109,7 +111,7 @@ private func charts(_ report: RunReport) -> [String] {
       title, labels: iterations.map { "\($0.index)" }, names: names,
       values: iterations.map { counts($0).map { Double($0 ?? 0) } })
   }
-  let first = report.evaluationRuns.first
+  let first = report.setsBesideVerdict.first
   let evaluations = first?.student ?? []
   var student = curve("student", evaluations.map { ($0, $1.accuracy) })
   student.margins = evaluations.map { $0.evaluation.margin ?? 0 }

@@ -1,5 +1,6 @@
 import ComdDomain
 import ComdEvaluation
+import ComdTasks
 import Foundation
 package import ComdStore
 
@@ -12,28 +13,58 @@ package func reportText(_ report: RunReport) -> String {
     "run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")
     + (report.kernelSet.map { "\nkernels \($0)" } ?? "")
   var parts: [String?] = [
-    report.verdict?.text, title, firstInstructionsText(report).map { "first instructions: \($0)" },
+    report.verdict?.text, report.instructionVerdict?.text, title,
+    firstInstructionsText(report).map { "first instructions: \($0)" },
     pretrainingText(report).map { "pretraining: \($0)" }, text(iterationTable(report)),
     truncatedText(report), report.judgeTrial?.summary, judgeText(report),
   ]
-  for set in report.evaluationRuns {
-    let table = set.table(titled: "accuracy, " + displayName(set.name))
-    let note = set.hasInsignificantChange ? "\n(?): not statistically significant" : ""
-    parts.append(textTable(table.header, table.rows) + note)
-  }
+  parts += report.setsBesideVerdict.map(\.text)
   let costs = CostTables(report.costs ?? [])
   let faults = (report.faultyWorkers ?? []).map(\.reason)
   parts += [
     LearningCurve(report)?.text, text(costs.tokens), text(costs.seconds),
     text(workerTable(report.workers ?? [])), report.jobs.map { "jobs: \(jobsText($0))" },
     faults.isEmpty ? nil : faults.joined(separator: "\n"), text(tokenTable(report.tokens ?? [])),
-    skippedText(report), report.verdict == nil ? validationText(report) : nil,
+    skippedText(report),
   ]
-  if let student = report.student {
-    parts.append(
-      "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))
-  }
+  return (parts + [studentText(report)]).compactMap(\.self).joined(separator: "\n\n")
+}
+
+/// What a run with instructions prints at its end: its results, without the timings.
+func instructionResultText(_ report: RunReport) -> String {
+  let iterations = iterationTable(report)
+  let noVerdict =
+    textTable(iterations.header, iterations.rows)
+    + "\n\nThere is no verdict, because no fine-tuned student was validated. That takes at "
+    + "least one iteration, and a validation set: see --validation-size (`data.validation_size`)."
+  var parts: [String?] = [report.instructionVerdict?.text ?? noVerdict]
+  parts += report.setsBesideVerdict.map(\.text)
+  parts += (report.faultyWorkers ?? []).map(\.reason)
+  parts += [truncatedText(report), skippedText(report), costText(report), studentText(report)]
   return parts.compactMap(\.self).joined(separator: "\n\n")
+}
+
+private func studentText(_ report: RunReport) -> String? {
+  report.student.map { "student: \($0.path)" + ($0.weightsSha256.map { "\nweights \($0)" } ?? "") }
+}
+
+extension RunReport {
+  /// The evaluation sets, without the validation set if `instructionVerdict` covers that.
+  var setsBesideVerdict: [EvaluationRun] {
+    evaluationRuns.filter { instructionVerdict == nil || $0.name != Self.validationSet }
+  }
+}
+
+extension InputTrial {
+  var table: Table {
+    let rows = inputs.map {
+      [$0.name + ($0 == chosen ? " (chosen)" : ""), short($0.loss), short($0.gigaflops)]
+    }
+    let trimmed = (trimming ?? []).map {
+      ["\($0.name), on \($0.losses.count) images with blank margins", short($0.loss), "–"]
+    }
+    return (["resolutions tried", "loss before fine-tuning", "GFLOP"], trimmed + rows)
+  }
 }
 
 /// Nil if nothing was skipped.
@@ -142,6 +173,12 @@ extension RunReport.EvaluationRun {
     rows.append(row("all", evaluations.map { percent($0.accuracy) }, change: change(nil)?.text))
     rows.append(row("95 % CI: ±", evaluations.map { percent($0.margin) }, change: ""))
     return (row(title, names, change: "change"), rows)
+  }
+
+  fileprivate var text: String {
+    let table = table(titled: "accuracy, " + displayName(name))
+    let note = hasInsignificantChange ? "\n(?): not statistically significant" : ""
+    return textTable(table.header, table.rows) + note
   }
 
   /// Whether `table` has a change that is not statistically significant.

@@ -6,7 +6,7 @@ import Foundation
 
 /// One sentence each on a run's training data, accuracy and cost, where available.
 func summary(of report: RunReport) -> [String] {
-  [work(report), result(report), validationText(report), cost(report)].compactMap(\.self)
+  [work(report), result(report), costText(report)].compactMap(\.self)
 }
 
 private func work(_ report: RunReport) -> String? {
@@ -47,20 +47,7 @@ private func result(_ report: RunReport) -> String? {
     + "it was \(percent(first.evaluation.accuracy))\(ending)"
 }
 
-/// Which student is saved, and how its agreement with the teacher changed; nil without a
-/// validation set.
-func validationText(_ report: RunReport) -> String? {
-  guard let set = report.evaluationRuns.first(where: { $0.name == RunReport.validationSet }),
-    let change = set.change(nil), let iteration = set.savedIteration
-  else { return nil }
-  return "The best iteration is \(iteration); its student is saved. Its agreement with the "
-    + "teacher is \(percent(change.after)) on the validation set; before fine-tuning it was "
-    + "\(percent(change.before))."
-    + (change.after < change.before
-      ? " Fine-tuning made it worse: try a lower finetune.learning_rate." : "")
-}
-
-private func cost(_ report: RunReport) -> String? {
+func costText(_ report: RunReport) -> String? {
   var parts: [String] = []
   if report.finished == true, let first = report.phases?.first, let last = report.phases?.last {
     parts.append("the run took \(clock(last.began.timeIntervalSince(first.began)))")

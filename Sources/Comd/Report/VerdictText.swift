@@ -8,7 +8,7 @@ import ComdTransformer
 
 /// What a run prints when it ends. For a task, that is the verdict, and where the student is.
 package func resultText(_ report: RunReport) -> String {
-  guard let verdict = report.verdict else { return reportText(report) }
+  guard let verdict = report.verdict else { return instructionResultText(report) }
   var parts = [verdict.text, LearningCurve(report)?.text, skippedText(report)].compactMap(\.self)
   if let student = report.student?.path {
     parts.append(
@@ -337,18 +337,7 @@ extension Verdict {
   }
 
   /// The inputs that were tried, with the untrained student.
-  var inputTable: Table {
-    let chosen = input?.chosen
-    let rows = input?.inputs.map {
-      [$0.name + ($0 == chosen ? " (chosen)" : ""), short($0.loss), short($0.gigaflops)]
-    }
-    let trimming = input?.trimming?.map {
-      ["\($0.name), on \($0.losses.count) images with blank margins", short($0.loss), "–"]
-    }
-    return (
-      ["resolutions tried", "loss before fine-tuning", "GFLOP"], (trimming ?? []) + (rows ?? [])
-    )
-  }
+  var inputTable: Table { (input ?? InputTrial()).table }
 
   var accuracyTable: Table {
     guard let accuracy else { return ([], []) }

@@ -12,73 +12,15 @@ import ComdStore
 import ComdTasks
 import ComdTransformer
 
-// `resolution: auto` for a vision-language student: performs an `InputTrial` in this process.
-
-extension Run {
-  /// The run with the input that its student needs. The teacher's answers go into the ledger, so
-  /// the run does not ask for them again.
-  func choosingInput() async throws -> Run {
-    guard try measuresInput, let choice = try InputChoice(settings, reporter),
-      try choice.hasAlternatives
-    else { return self }
-    let preview = try TaskPreview(
-      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
-      log: reporter.serviceLog("coordinator"))
-    let examples: InputChoice.Examples
-    do {
-      defer { preview.close() }
-      examples = try await choice.examples(from: preview)
-    }
-    let trial = try choice.trial(on: examples)
-    let resolution = trial.chosen?.resolution ?? choice.unmeasuredResolution
-
-    var run = self
-    // The preview has imported the earlier run's results.
-    run.resultsFrom = nil
-    run.settings.task?.resolution = resolution
-    let store = try RunStore(folder: folder)
-    defer { store.close() }
-    try store.setFact(RunSettings.resolutionFact, resolution.description)
-    try store.setValue(inputTrialFact, trial)
-    try run.settings.applyStudentResolution(in: store)
-
-    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
-    let slowdown = trial.slowdown(from: operationsPerSecond(choice.precision))
-    let shapes = examples.first.map(\.shape)
-    let seconds = try slowdown * studentSeconds(run.settings, preview.split, like: shapes)
-    reporter.info(
-      "the student gets --resolution \(resolution); training and validating it takes up to roughly "
-        + "\(clock(seconds)) on this machine")
-    return run
-  }
-
-  /// Whether the input is still to be chosen, and the student's answers can tell which is best.
-  private var measuresInput: Bool {
-    get throws {
-      guard settings.task?.resolution == .auto, settings.classifier == nil,
-        !settings.isExternal(.student), !settings.hasPretraining,
-        try !RunStore(reading: folder).hasStarted()
-      else { return false }
-      // The student of an earlier task has been trained for the input that it has.
-      return try TaskCard.read(inModel: settings.models.student.path) == nil
-    }
-  }
-}
-
-extension InputTrial.Input {
-  fileprivate var resolution: TaskSettings.Resolution {
-    .pixels(side, trims: trims == true, pads: pads)
-  }
-}
-
 /// The longer sides, in pixels, to try for a vision encoder that takes images of any size.
 let inputSidesWithoutTiles = [384, 768, 1_280, 2_048]
 
 /// The inputs that a student could have, and how they are measured.
-private struct InputChoice: Sendable {
+struct InputChoice: Sendable {
   /// A training image, with its label or the teacher's answer.
   struct Example: Sendable {
     var image: InputImage
+    var prompt: [Message<Digest>]
     var answer: String
     var size: ImageProcessor.Size
 
@@ -94,7 +36,6 @@ private struct InputChoice: Sendable {
   }
 
   private let settings: RunSettings
-  private let task: TaskSettings
   private let outline: ModelOutline
   private let processor: ImageProcessor
   /// Longer sides in pixels, in ascending order. Each gives the student a different input.
@@ -109,12 +50,10 @@ private struct InputChoice: Sendable {
 
   /// Nil if the student has no image processor that can be changed.
   init?(_ settings: RunSettings, _ reporter: Reporter) throws {
-    guard let task = settings.task,
-      let processor = try? ImageProcessor.find(in: settings.models.student.path),
+    guard let processor = try? ImageProcessor.find(in: settings.models.student.path),
       processor.resolutions == nil
     else { return nil }
     self.settings = settings
-    self.task = task
     self.processor = processor
     self.reporter = reporter
     outline = try ModelOutline(settings.models.student.path)
@@ -129,12 +68,18 @@ private struct InputChoice: Sendable {
   }
 
   /// The precision in which the student answers.
-  var precision: Precision { task.studentPrecision ?? settings.models.student.precision }
+  var precision: Precision { settings.answeringPrecision ?? settings.models.student.precision }
+
+  /// An external engine runs only on workers.
+  var canAskTeacher: Bool { !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil }
+
+  private var pixelMapping: PixelMapping { settings.task?.pixelMapping ?? .standard }
 
   /// False if there is only one input: a model of one size, and square images.
   var hasAlternatives: Bool {
     get throws {
       if sides.count > 1 { return true }
+      if settings.task == nil { return false }
       var sizes: [ImageProcessor.Size] = []
       var listed = 0
       _ = try ImageListing(folder: settings.data.images) { name in
@@ -149,7 +94,8 @@ private struct InputChoice: Sendable {
 
   /// If nothing could be measured, the student sees as much as the teacher does by default.
   var unmeasuredResolution: TaskSettings.Resolution {
-    guard let teacherSide = TaskSettings.Resolution.auto.teacherSide(for: task.definition),
+    guard
+      let teacherSide = TaskSettings.Resolution.auto.teacherSide(for: settings.task?.definition),
       let side = sides.last(where: { $0 <= teacherSide })
     else { return .pixels(sides[0]) }
     return .pixels(side)
@@ -187,8 +133,19 @@ private struct InputChoice: Sendable {
 // MARK: - Examples
 
 extension InputChoice {
+  /// The answered instructions about a single image.
+  func examples(from answered: [InstructionPreview.Example]) -> Examples {
+    let examples = answered.compactMap { example -> Example? in
+      guard example.images.count == 1, let size = Self.size(of: example.images[0]),
+        let prompt = example.instruction?.messages, let answer = example.answer
+      else { return nil }
+      return Example(image: example.images[0], prompt: prompt, answer: answer, size: size)
+    }
+    return Examples(first: examples, withMargins: [])
+  }
+
   /// Images that cannot be read, or that get no answer, are skipped.
-  func examples(from preview: TaskPreview) async throws -> Examples {
+  func examples(of task: TaskSettings, from preview: TaskPreview) async throws -> Examples {
     let training = preview.split.training
     let first = Array(training.indices.prefix(InputTrial.images))
     let withMargins = try indicesWithMargins(in: preview)
@@ -198,7 +155,8 @@ extension InputChoice {
     for (index, answer) in zip(indices, answers) {
       let image = preview.image(training[index])
       guard let answer, let size = Self.size(of: image) else { continue }
-      examples[index] = Example(image: image, answer: answer, size: size)
+      let question = Message.user(task.definition.prompt, images: [image.digest])
+      examples[index] = Example(image: image, prompt: [question], answer: answer, size: size)
     }
     return Examples(
       first: first.compactMap { examples[$0] },
@@ -213,7 +171,7 @@ extension InputChoice {
       try Task.checkCancellation()
       let file = preview.image(item)
       let image = try? Image.decode(
-        file.read(), name: file.name, mapping: task.pixelMapping, downTo: 512
+        file.read(), name: file.name, mapping: pixelMapping, downTo: 512
       ).image
       if let image, image.trimmed() != image { indices.append(index) }
     }
@@ -225,7 +183,6 @@ extension InputChoice {
     -> [String?]
   {
     let labels = items.map(\.label?.text)
-    let canAskTeacher = !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil
     guard canAskTeacher, labels.contains(nil) else { return labels }
     do {
       return try await preview.asking(settings, reporter) { teacher in
@@ -305,7 +262,7 @@ extension InputChoice {
         return
       }
       trial.record(try measure(side: side, trims: trims, pads: false, on: examples, trainer))
-      if isChangedByPadding(sizes, side: side) {
+      if settings.task != nil, isChangedByPadding(sizes, side: side) {
         trial.record(
           try measure(side: side, trims: trims, pads: true, on: examples, trainer))
       }
@@ -329,8 +286,7 @@ extension InputChoice {
       progress.update(losses.count)
       var image = try decode(example)
       if trims { image = image.trimmed() }
-      let question = Message.user(task.definition.prompt, images: [example.image.digest])
-      let turn = Turn(prompt: [question], answer: example.answer)
+      let turn = Turn(prompt: example.prompt, answer: example.answer)
       let sample = settings.models.student.chatTemplate.singleTurnSample([turn])
       let encoded = try encoder.read(sample)
       let pixels = ModelImage(try processor.pixelValues(of: image, name: example.image.name))
@@ -360,7 +316,7 @@ extension InputChoice {
   }
 
   private func decode(_ example: Example) throws -> Image {
-    try Image.decode(example.image.read(), name: example.image.name, mapping: task.pixelMapping)
+    try Image.decode(example.image.read(), name: example.image.name, mapping: pixelMapping)
   }
 
   private func withTrimmedSize(_ example: Example) throws -> Example {

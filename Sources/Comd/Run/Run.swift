@@ -24,6 +24,8 @@ public struct Run: Sendable {
     public var student: String
     /// Whether the student can replace the teacher; nil unless the run has a prompt.
     public var verdict: Verdict?
+    /// What the student has learned; nil if the run has a prompt, or no validation set.
+    public var instructionVerdict: InstructionVerdict? { report.instructionVerdict }
     /// The path of `report.json`.
     public var reportFile: String
     package var report: RunReport

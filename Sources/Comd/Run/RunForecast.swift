@@ -13,6 +13,9 @@ import ComdWorkerRuntime
 struct RunForecast {
   /// The forecast does not read a file of instructions, so it assumes this many images for one.
   private static let exampleImageCount = 1_000
+  private static let bytesPerToken = 4
+  /// What a chat template adds to each turn.
+  private static let templateTokens = 10
   private static let typicalInstructionTokens = 20
   private static let typicalAnswerTokens = 40
   /// The judge reads its prompt, the instruction and both answers.
@@ -21,43 +24,75 @@ struct RunForecast {
   private static let judgmentsPerInstruction = 2
 
   private let settings: RunSettings
-  private let imageCount: Int
   private let student: ModelOutline
   /// Nil for a teacher at an endpoint, which takes no time on this machine.
-  private let teacher: ModelOutline?
+  private var teacher: ModelOutline?
+  /// The images of the first iteration, and its instructions.
+  private var imageCount: Int
+  private var firstInstructionCount: Int
+  /// A turn is an instruction and its answer.
+  private var tokensPerTurn: Int
 
+  /// The forecast before the instructions have been read.
   init(_ settings: RunSettings) throws {
     self.settings = settings
+    student = try outlineForForecast(settings)
+    if settings.endpoints[.teacher] == nil, !settings.isExternal(.teacher) {
+      let outline = try ModelOutline(settings.models.teacher.path)
+      let side = settings.models.teacher.resolution.teacherSide(for: nil)
+      let limited = side.flatMap { outline.imageProcessor?.limited(toSide: $0) }
+      teacher = limited.map { ModelOutline(outline.config, $0) } ?? outline
+    }
     if settings.instructionsToGenerate != nil {
-      imageCount = try ImageListing(folder: settings.data.images).images.count
+      imageCount = max(1, try ImageListing(folder: settings.data.images).images.count)
     } else {
       imageCount = Self.exampleImageCount
     }
-    student = try ModelOutline(settings.models.student.path)
-    if settings.endpoints[.teacher] == nil {
-      teacher = try ModelOutline(settings.models.teacher.path)
-    } else {
-      teacher = nil
+    let perImage = settings.reading.instructionsPerImage ?? RunOptions.defaultInstructionsPerImage
+    firstInstructionCount = imageCount * perImage
+    tokensPerTurn =
+      Self.typicalInstructionTokens + min(Self.typicalAnswerTokens, settings.maxTokens.answer)
+  }
+
+  /// The forecast for the student alone, from the run's plan and from real answers.
+  init(
+    _ settings: RunSettings, _ preview: InstructionPreview, examples: [InstructionPreview.Example]
+  ) throws {
+    try self.init(settings)
+    teacher = nil
+    imageCount = max(1, preview.firstImages)
+    firstInstructionCount = preview.firstInstructions
+    let bytes = examples.compactMap { example in
+      example.answer.map { $0.utf8.count + (example.instruction?.transcript.utf8.count ?? 0) }
     }
+    if bytes.isEmpty { return }
+    tokensPerTurn = Self.templateTokens + bytes.reduce(0, +) / bytes.count / Self.bytesPerToken
+  }
+
+  /// The most requests to teacher, judge and augmentor, apart from retries and benchmarks.
+  var requests: Int {
+    let method = settings.method
+    if let limit = method.maxTeacherRequests { return limit }
+    let answers = instructionCounts.last ?? 0
+    let first = generatesInstructions ? firstInstructionCount : 0
+    // Not every instruction can be written as part of a list.
+    let written = max(0, answers - firstInstructionCount)
+    let assessed = zip(1..., instructionCounts).map(method.assessedCount).reduce(0, +)
+    let judgments = method.requestsForJudgeTrial + Self.judgmentsPerInstruction * assessed
+    let validation = settings.data.validationSize(of: firstInstructionCount)
+    return first + validation + answers + written + (settings.scores == .agreement ? 0 : judgments)
   }
 
   private var generatesInstructions: Bool { settings.instructionsToGenerate != nil }
   private var studentCost: ModelCost { student.cost(of: SampleShape.typical.size) }
 
   private var instructionsPerImage: Int {
-    settings.reading.instructionsPerImage ?? RunOptions.defaultInstructionsPerImage
+    max(1, (firstInstructionCount + imageCount / 2) / imageCount)
   }
-
-  private var firstInstructionCount: Int { imageCount * instructionsPerImage }
 
   /// The total number of instructions in each iteration.
   private var instructionCounts: [Int] {
     settings.method.instructionsByIteration(first: firstInstructionCount)
-  }
-
-  /// A turn is an instruction and its answer.
-  private var tokensPerTurn: Int {
-    Self.typicalInstructionTokens + min(Self.typicalAnswerTokens, settings.maxTokens.answer)
   }
 
   /// The FLOPs for one image with its instructions, keyed by `RunPhase.kind`.
@@ -66,10 +101,13 @@ struct RunForecast {
     let teacherCost = teacher?.cost(of: SampleShape.typical.size)
     let teacherFlops: Double = teacherCost?.forward(tokens: textTokens) ?? 0
     let decoderFlops = studentCost.decoder(tokens: textTokens)
-    let epochFlops = studentCost.tower + Double(TrainingPasses.ofDecoder(settings)) * decoderFlops
+    // The outputs of a frozen vision encoder are cached, so only a new image costs its FLOPs.
+    let trainsTower = TrainedParts(settings.finetune).contains(.vision)
+    let towerFlops = trainsTower ? Double(TrainingPasses.allWeights) * studentCost.tower : 0
+    let epochFlops = towerFlops + Double(TrainingPasses.ofDecoder(settings)) * decoderFlops
     let fineTuningFlops = Double(settings.finetune.epochs) * epochFlops
 
-    var assessingFlops = studentCost.forward(tokens: textTokens)
+    var assessingFlops = decoderFlops
     let usesJudge = settings.scores != .agreement
     if usesJudge, let teacherCost {
       let judgments = Self.judgmentsPerInstruction * instructionsPerImage
@@ -79,12 +117,12 @@ struct RunForecast {
       RunPhase.answering(1).kind: teacherFlops,
       RunPhase.fineTuning(1).kind: fineTuningFlops,
       RunPhase.assessing(1).kind: assessingFlops,
-      RunPhase.augmenting(1).kind: teacherFlops,
+      RunPhase.augmenting(1).kind: teacherFlops + studentCost.tower,
     ]
   }
 
   /// The upper estimate for all iterations.
-  private var totalSeconds: Double {
+  var totalSeconds: Double {
     let flopsPerSecond = operationsPerSecond(.f32)
     // One image with its instructions stands in for the trials of `comd data check`.
     let trial = TimeEstimate.Trial(
@@ -125,8 +163,8 @@ extension RunForecast {
   private var timeSentence: String {
     let hours = totalSeconds / Self.secondsPerHour
     let sentence =
-      "\(instructionCounts.count) iterations on \(imageCount) images with \(instructionsPerImage) "
-      + "instructions each take roughly \(short(hours)) hours on this machine; "
+      "\(instructionCounts.count) iterations with \(instructionCounts.last ?? 0) instructions "
+      + "in all take roughly \(short(hours)) hours on this machine; "
       + "`comd data check` measures it"
     return generatesInstructions ? sentence : "for example, " + sentence
   }
@@ -134,11 +172,11 @@ extension RunForecast {
   private var imageSizeAdvice: String? {
     if studentCost.tiles > 1 {
       return "the student splits a photo into \(studentCost.tiles) tiles; "
-        + "`comd model convert --image-side` makes a faster one that uses fewer"
+        + "a lower --resolution is faster"
     }
     guard case .area = student.imageProcessor?.resize else { return nil }
     let size = SampleShape.typical.size
     return "this assumes images of \(size.width) × \(size.height) pixels; larger ones take much "
-      + "longer; `comd model convert --image-side` makes a student that scales them down"
+      + "longer; --resolution scales them down"
   }
 }

@@ -27,7 +27,9 @@ extension RunSettings {
     settings.fitFineTuningToStudent(reporter)
     try settings.applyPixelMapping()
     try settings.limitTeacher(reporter)
-    if let store, classifier == nil { try settings.applyStudentResolution(in: store) }
+    if classifier == nil, store != nil || task == nil {
+      try settings.applyStudentResolution(in: store)
+    }
     return settings
   }
 
@@ -38,7 +40,7 @@ extension RunSettings {
     let configured = self
     var downloads = HubDownloads(store: store, isWhole: engine != nil, reporter: reporter)
     var sources: [ModelRole: ModelSource] = [:]
-    var studentPrecision = task?.studentPrecision
+    var studentPrecision = answeringPrecision
     try updateLocalModels { model, role in
       let isExternal = configured.isExternal(role)
       let source = try ModelSource(model.path, model.hubName, followsAdapter: !isExternal) {
@@ -59,8 +61,8 @@ extension RunSettings {
       try model.findChatTemplate()
       guard model.usesDefaultPrecision else { return }
       try model.choosePrecision(for: role, in: store, reporter)
-      if role == .student, configured.task != nil {
-        // A task's student is validated in the precision in which it will be used.
+      if role == .student {
+        // The student is validated in the precision in which it will be used.
         let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
         studentPrecision = try store?.pinnedPrecision(named: "answering", unlessStarted: lowest)
       }
@@ -78,7 +80,7 @@ extension RunSettings {
     try updateLocalModels { model, role in
       if let source = sources[role] { model.path = try source.path() }
     }
-    task?.studentPrecision = studentPrecision
+    answeringPrecision = studentPrecision
   }
 
   /// Fetches and checks the configs of a classifier's encoders, and chooses its precisions. The
@@ -111,21 +113,22 @@ extension RunSettings {
     models.student.precision =
       try store?.pinnedPrecision(named: "student", unlessStarted: training) ?? training
     models.student.usesDefaultPrecision = false
-    task?.studentPrecision = try store?.pinnedPrecision(
+    answeringPrecision = try store?.pinnedPrecision(
       named: "answering", unlessStarted: answering)
   }
 
-  /// Limits the images of a task's local teacher, which may otherwise cut even a small one into 17
+  /// Limits the images of a local teacher, which may otherwise cut even a small one into 17
   /// tiles.
   private mutating func limitTeacher(_ reporter: Reporter) throws {
-    guard let task, endpoints[.teacher] == nil, !isExternal(.teacher),
-      let side = task.teacherResolution.teacherSide(for: task.definition)
+    let resolution = task?.teacherResolution ?? models.teacher.resolution
+    guard endpoints[.teacher] == nil, !isExternal(.teacher),
+      let side = resolution.teacherSide(for: task?.definition)
     else { return }
     if let limited = try limitedModel(models.teacher.path, toSide: side) {
       reporter.info("the teacher sees images of up to \(side) pixels; see --teacher-resolution")
       models.teacher.path = limited
-      self.task?.limitedSide = side
-    } else if task.teacherResolution != .auto {
+      task?.limitedSide = side
+    } else if resolution != .auto {
       reporter.warning("--teacher-resolution \(side) does not change what this teacher sees")
     }
   }

@@ -15,7 +15,7 @@ extension RunOptions {
   func inheritedSettings(of run: String, _ reporter: Reporter) throws -> RunSettings {
     let namesTask = prompt != nil || schema != nil || !(choices ?? []).isEmpty
     let namesData = instructions != nil || instructionsPerImage != nil || captions != nil
-    if namesTask || namesData {
+    if namesTask || namesData || preset != nil {
       throw ComdError.invalidInput(
         "the task is that of \(run): for another one, also pass --teacher and --images")
     }

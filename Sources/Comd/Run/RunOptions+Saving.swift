@@ -52,8 +52,8 @@ extension RunOptions {
     // Replacing an edited file would lose the user's changes.
     let isUnedited = try store?.fact(configTextFact) == Run.ConfigFile(reading: path).text
     guard isUnedited else { return false }
-    // A task may change freely until its run starts, so that the user can act on a preview.
-    if replacement.task != nil, try store?.hasStarted() == false { return true }
+    // Options may change freely until the run starts, so that the user can act on a preview.
+    if try store?.hasStarted() == false { return true }
     return saved.withAdjustableValues(of: replacement) == replacement
   }
 

@@ -13,7 +13,7 @@ import ComdTransformer
 // 1. An option that is set.
 // 2. The settings of an earlier run, if the options lack the teacher or the images.
 // 3. The settings saved in the run's folder, but only for the choices that comd made by looking at
-//    the endpoint or the images: the served model, the batch size and the iterations. A resumed run
+//    the endpoint or the images: the served model and the iterations. A resumed run
 //    has to keep those, even if the endpoint or the images have changed.
 // 4. The defaults.
 
@@ -55,6 +55,8 @@ extension RunOptions {
       if base.isDefaults || replacesEarlierStudent {
         try chooseStudent(of: task, in: &settings, reporter)
       }
+    } else {
+      try chooseFineTuningOnInstructions(in: &settings, saved: saved, reporter)
     }
     try applyFineTuning(to: &settings)
     chooseIterations(of: &settings, from: base, in: folder, saved: saved, reporter)
@@ -120,12 +122,6 @@ extension RunOptions {
 // MARK: - Defaults
 
 extension RunOptions {
-  /// A run below either threshold uses small batches, so that it still takes enough steps.
-  private static let fewRequestsThreshold = 10_000
-  private static let fewImagesThreshold = 320
-  private static let smallBatchSize = 8
-  private static let smallBatchStepsMin = 15
-
   /// The teacher, the data and the task of these options, with defaults for everything else.
   private func defaultSettings(in folder: String, saved: RunSettings?) throws -> RunSettings {
     let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
@@ -135,7 +131,7 @@ extension RunOptions {
     let endpoint = try teacher.endpoint(for: task)
     let models = ModelsSettings(
       teacher: endpoint == nil ? .teacher(named: teacher.model) : .endpoint,
-      student: .student(named: student ?? TaskSettings.defaultStudent))
+      student: .student(named: studentModel ?? TaskSettings.defaultStudent))
     var data = DataSettings(instructions: "", images: absolutePath(images))
     data.captions = captions.map { absolutePath($0) }
 
@@ -145,7 +141,7 @@ extension RunOptions {
       settings = RunSettings(
         task: TaskSettings(task, schemaFile: schemaFile), models: models, data: data)
     } else {
-      settings = competitiveSettings(models, data, in: folder, saved: saved)
+      settings = competitiveSettings(models, data, in: folder)
     }
     settings.endpoints[.teacher] = endpoint
     return settings
@@ -153,7 +149,7 @@ extension RunOptions {
 
   /// The settings of a run without a prompt.
   private func competitiveSettings(
-    _ models: ModelsSettings, _ data: DataSettings, in folder: String, saved: RunSettings?
+    _ models: ModelsSettings, _ data: DataSettings, in folder: String
   ) -> RunSettings {
     var settings = RunSettings(models: models, data: data)
     settings.data.instructions = absolutePath(instructions ?? folder + "/questions.json")
@@ -161,25 +157,46 @@ extension RunOptions {
       settings.reading.instructionsPerImage =
         instructionsPerImage ?? Self.defaultInstructionsPerImage
     }
-    if let maxTeacherRequests {
-      settings.method.maxTeacherRequests = maxTeacherRequests
-      // Under a limit, no request is spent on a judge.
-      settings.scores = .agreement
-    }
-    // A resumed run keeps its batch size, even if images were added.
-    let usesSmallBatches = saved?.choseSmallBatches ?? hasFewSamples
-    if usesSmallBatches {
-      settings.finetune.batch = Self.smallBatchSize
-      settings.minSteps.finetune = Self.smallBatchStepsMin
-    }
+    settings.use(preset ?? .standard)
+    settings.method.maxTeacherRequests = maxTeacherRequests ?? Self.defaultRequestsForInstructions
+    settings.method.judgeAttempts = 1
+    if preset != .paper { settings.method.iterations = Self.defaultIterationsForInstructions }
+    settings.models.student.resolution = resolution ?? .auto
+    if !teacher.isEndpoint { settings.models.teacher.resolution = teacher.resolution ?? .auto }
     return settings
   }
 
-  /// Whether the default batch size of 16 would give an iteration fewer than about 20 steps.
-  private var hasFewSamples: Bool {
-    if let maxTeacherRequests, maxTeacherRequests < Self.fewRequestsThreshold { return true }
-    guard let listing = try? ImageListing(folder: images) else { return false }
-    return (1..<Self.fewImagesThreshold).contains(listing.images.count)
+  /// The paper's fine-tuning is for a 7B student and a large dataset. These values were
+  /// measured with SmolVLM-256M and about a thousand instructions: see docs/log/loop.md.
+  private func chooseFineTuningOnInstructions(
+    in settings: inout RunSettings, saved: RunSettings?, _ reporter: Reporter
+  )
+    throws
+  {
+    let fewRequestsMax = 10_000
+    if settings.method.maxTeacherRequests ?? .max < fewRequestsMax {
+      settings.finetune.batch = 4
+      settings.finetune.virtualRanks = 2
+      settings.minSteps.finetune = 15
+    }
+    guard try isLargeEnoughForLoRA(settings.models.student, saved: saved, reporter) else { return }
+    settings.finetune.adapters = LoRAConfig()
+    settings.finetune.learningRate = 5e-4
+    settings.finetune.projectorLearningRate = 5e-5
+    settings.finetune.warmupRatio = 0.05
+  }
+
+  private func isLargeEnoughForLoRA(
+    _ student: ModelSettings, saved: RunSettings?, _ reporter: Reporter
+  ) throws -> Bool {
+    // A resumed run must not depend on the Hub.
+    if let saved, saved.task == nil, saved.models.student.path == student.path {
+      return saved.finetune.adapters != nil
+    }
+    let path = try ModelSource.path(of: student.path, weights: false, reporter)
+    // A student that cannot be read is reported when the models are resolved.
+    guard let outline = try? ModelOutline(path) else { return false }
+    return ParameterLayout(outline.config).count >= RunSettings.loRAParametersMin
   }
 }
 
@@ -293,11 +310,8 @@ extension RunOptions {
 
 // MARK: - Choices of a resumed run
 
-// The config file has no keys for these choices, so they are inferred from the values they set.
+// The config file has no key for this choice, so it is inferred from the value that it sets.
 extension RunSettings {
-  /// Without a task, options set a minimum number of steps only together with small batches.
-  fileprivate var choseSmallBatches: Bool { minSteps.finetune != nil }
-
   /// A task has one iteration by default, and comd adds more only to select by margin.
   fileprivate var choseSelectionByMargin: Bool { method.iterations > 1 }
 }

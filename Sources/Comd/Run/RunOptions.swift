@@ -11,7 +11,7 @@ public struct RunOptions: Hashable, Sendable {
   public var teacher: Teacher
   /// The folder of images; subfolders are included.
   public var images: String
-  /// A model folder, GGUF file or Hub model ID; a run without a prompt needs one. A vision encoder,
+  /// A model folder, GGUF file or Hub model ID; by default SmolVLM-256M. A vision encoder,
   /// also as `MODEL:PIXELS:LAYERS`, becomes a classifier. For a task, the default is `auto`: a
   /// classifier that is chosen by cross-validation or, for free text, a small vision-language
   /// model.
@@ -24,7 +24,7 @@ public struct RunOptions: Hashable, Sendable {
   public var selection: SelectionRule?
   /// The token limit of an answer.
   public var maxNewTokens: Int?
-  /// With a prompt: the student's input, which is chosen by measurement by default. A
+  /// The student's input, which is chosen by measurement by default. A
   /// vision-language model needs at least one tile.
   public var resolution: TaskSettings.Resolution?
   /// The peak learning rate of fine-tuning.
@@ -63,8 +63,14 @@ public struct RunOptions: Hashable, Sendable {
   /// Without a prompt: a dataset of instructions, or else how many the teacher generates per image.
   public var instructions: String?
   public var instructionsPerImage: Int?
+  /// Without a prompt: the paper's method, or prompts for a very small teacher.
+  public var preset: MethodPreset?
 
   public static let defaultInstructionsPerImage = 3
+  /// The default of `maxTeacherRequests` without a prompt.
+  public static let defaultRequestsForInstructions = 2_000
+  /// The default of `iterations` without a prompt. The paper has four.
+  public static let defaultIterationsForInstructions = 3
 
   public init(teacher: Teacher, images: String, prompt: String? = nil, choices: [String]? = nil) {
     self.teacher = teacher
@@ -80,6 +86,9 @@ extension RunOptions {
   /// Refuses options that would have no effect on a new run.
   func requireConsistency() throws {
     if prompt == nil { try requireNoOptionOfTask() }
+    if prompt != nil, preset != nil {
+      throw ComdError.invalidInput("--preset is for a run without --prompt")
+    }
     let sourcesOfPrompts = [prompt != nil, instructions != nil, instructionsPerImage != nil]
     if sourcesOfPrompts.count(where: \.self) > 1 {
       throw ComdError.invalidInput(
@@ -92,7 +101,6 @@ extension RunOptions {
   }
 
   private func requireNoOptionOfTask() throws {
-    if studentModel == nil { throw ComdError.invalidInput("pass --prompt or --student") }
     if !labels.isEmpty || grouping != nil || !calibrates {
       throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
     }
@@ -100,13 +108,9 @@ extension RunOptions {
       throw ComdError.invalidInput("--pixel-range, --alpha and --allow-blank-images need --prompt")
     }
     if target != nil { throw ComdError.invalidInput("--target needs --prompt") }
-    if let resolution, resolution.side != nil {
+    if let resolution, resolution.isAdjusted {
       throw ComdError.invalidInput(
-        "--resolution \(resolution) needs --prompt. Without one, limit the student's images first, "
-          + "with `comd model convert --image-side`")
-    }
-    if !teacher.isEndpoint, teacher.resolution != nil {
-      throw ComdError.invalidInput("for a local teacher, --teacher-resolution needs --prompt")
+        "--resolution \(resolution) needs --prompt; without one, pass a number of pixels")
     }
   }
 

@@ -40,7 +40,7 @@ private func classifierSeconds(
   let pilotFlops = Double(min(trainingImages, pilotImagesMax)) * otherEncodersFlops
   let extractionFlops = pilotFlops + Double(allImages) * largestEncoderFlops
   let extractionSeconds =
-    extractionFlops / operationsPerSecond(settings.task?.studentPrecision ?? .f32)
+    extractionFlops / operationsPerSecond(settings.answeringPrecision ?? .f32)
   if settings.finetune.trained == .heads { return extractionSeconds }
 
   let fineTuningPasses = TrainingPasses.allWeights * settings.finetune.epochs * trainingImages
@@ -97,7 +97,7 @@ private func vlmSeconds(_ settings: RunSettings, _ split: TaskSplit, like shapes
   } else {
     // The outputs of a frozen vision encoder are cached, so it sees each image once.
     towerPasses = workload.distinctImages
-    towerPrecision = settings.task?.studentPrecision ?? trainingPrecision
+    towerPrecision = settings.answeringPrecision ?? trainingPrecision
   }
   let towerFlops = Double(towerPasses) * towerFlopsPerPass
 
@@ -108,10 +108,10 @@ private func vlmSeconds(_ settings: RunSettings, _ split: TaskSplit, like shapes
 }
 
 /// The student with its input. Until the input is chosen, the forecast assumes the cheapest one.
-private func outlineForForecast(_ settings: RunSettings) throws -> ModelOutline {
+func outlineForForecast(_ settings: RunSettings) throws -> ModelOutline {
   let outline = try ModelOutline(settings.models.student.path)
   let smallestSide = outline.tileSide ?? inputSidesWithoutTiles[0]
-  guard settings.task?.resolution == .auto,
+  guard settings.studentResolution == .auto,
     let limited = outline.imageProcessor?.limited(toSide: smallestSide)
   else { return outline }
   return ModelOutline(outline.config, limited)

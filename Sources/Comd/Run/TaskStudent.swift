@@ -7,13 +7,13 @@ import ComdStore
 import ComdTasks
 import ComdTransformer
 
-// The settings of a task that depend on its student: how it is fine-tuned, and its input.
+// The settings that depend on the student: how it is fine-tuned, and its input.
 
 extension RunSettings {
   /// With fewer images, no split leaves enough to train on.
   private static let taskImagesMin = 16
   /// A student with fewer parameters gets no LoRA by default.
-  private static let loRAParametersMin = 100_000_000
+  static let loRAParametersMin = 100_000_000
 
   /// The resolution that a run has chosen for `auto`.
   static let resolutionFact = "chosen_resolution"
@@ -32,7 +32,7 @@ extension RunSettings {
   /// A small student has little to adapt, and its weights take little memory to train, so it gets
   /// no LoRA by default. For a larger one, warns of a learning rate that suits the other method.
   mutating func fitFineTuningToStudent(_ reporter: Reporter) {
-    guard task != nil, classifier == nil, let outline = try? ModelOutline(models.student.path)
+    guard classifier == nil, let outline = try? ModelOutline(models.student.path)
     else { return }
     if ParameterLayout(outline.config).count < Self.loRAParametersMin {
       if usesDefaultLoRA { removeLoRA() }
@@ -47,14 +47,16 @@ extension RunSettings {
     }
   }
 
-  /// Gives the vision-language student of a task its input: it is replaced by a model with the same
-  /// weights whose image processor limits, trims and pads images as `task.resolution` says.
+  /// Gives a vision-language student its input: it is replaced by a model with the same
+  /// weights whose image processor limits, trims and pads images as `studentResolution` says.
   ///
   /// - Precondition: the student's path is local.
-  mutating func applyStudentResolution(in store: RunStore) throws {
-    guard var task, !isExternal(.student) else { return }
-    task.resolution = try store.resolution(given: task.resolution)
-    models.student.path = try student(at: models.student.path, with: task.resolution)
+  mutating func applyStudentResolution(in store: RunStore?) throws {
+    if isExternal(.student) { return }
+    if let store { studentResolution = try store.resolution(given: studentResolution) }
+    if task == nil, studentResolution.side == nil { return }
+    models.student.path = try student(at: models.student.path, with: studentResolution)
+    guard var task else { return }
     // A student may also pad or trim because an earlier run has trained it that way.
     let processor = try? ModelOutline(models.student.path).imageProcessor
     task.paddedTiles = processor?.pads == true ? processor?.paddedTiles : nil

@@ -8,6 +8,7 @@ import ComdStore
 
 extension FloatFormat: ExpressibleByArgument {}
 extension SelectionRule: ExpressibleByArgument {}
+extension MethodPreset: ExpressibleByArgument {}
 
 extension Endpoint: ExpressibleByArgument {
   public init?(argument: String) { self.init(authority: argument[...]) }

@@ -17,6 +17,11 @@ public struct StoredJob: Hashable, Sendable {
 
 // How a recipe finds its requests and their results again, by `JobArray` and index.
 extension RunStore {
+  /// The number of an array's jobs, whether they were computed or found in the ledger.
+  package func jobCount(of array: JobArray, upToIndex last: Int = .max) throws(StoreError) -> Int {
+    try read { try $0.jobCount(of: array, upToIndex: last) }
+  }
+
   /// The job of each label, in the same order; nil where there is none, or it was discarded.
   public func jobs(labeled labels: [JobLabel]) throws(StoreError) -> [StoredJob?] {
     let sql = """
@@ -114,11 +119,11 @@ extension Database {
     """
 
   /// The number of an array's jobs, apart from discarded ones.
-  func jobCount(of array: JobArray) throws -> Int {
+  func jobCount(of array: JobArray, upToIndex last: Int = .max) throws -> Int {
     try count(
       """
-      SELECT count(*) FROM jobs j CROSS JOIN job_states s ON s.job = j.id
-      WHERE j.array = ? AND s.state <> \(code: .discarded)
-      """, [array.name])
+      SELECT count(DISTINCT j.item) FROM jobs j CROSS JOIN job_states s ON s.job = j.id
+      WHERE j.array = ? AND j.item <= ? AND s.state <> \(code: .discarded)
+      """, [array.name, last])
   }
 }

@@ -73,7 +73,8 @@ public final class RunStore: Sendable {
     case source
 
     fileprivate func allows(_ version: Int) -> Bool {
-      version == schemaVersion || (self == .source && version == importableSchemaVersion)
+      let oldest = self == .source ? importableSchemaVersion : schemaVersion
+      return (oldest...schemaVersion).contains(version)
     }
   }
 

@@ -3,7 +3,7 @@ import ComdDomain
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is never modified. comd 1.x wrote 16 to 18.
-let schemaVersion = 23
+let schemaVersion = 24
 
 /// The format version of comd 2.0. A new run can import the results of such a run and read its
 /// facts, because the tables `results`, `facts`, `workers` and `evaluations` have kept their
@@ -119,9 +119,9 @@ private let recordTables = """
     difficult INTEGER, last_text TEXT, after_training INTEGER,
     PRIMARY KEY (iteration, instruction)) WITHOUT ROWID;
   CREATE TABLE proposals (
-    source INTEGER NOT NULL, iteration INTEGER NOT NULL, outcome INTEGER NOT NULL,
-    instruction INTEGER, rouge_l REAL, form TEXT, after_training INTEGER,
-    PRIMARY KEY (iteration, source)) WITHOUT ROWID;
+    source INTEGER NOT NULL, iteration INTEGER NOT NULL, number INTEGER NOT NULL,
+    outcome INTEGER NOT NULL, instruction INTEGER, rouge_l REAL, form TEXT, after_training INTEGER,
+    PRIMARY KEY (iteration, source, number)) WITHOUT ROWID;
   CREATE TABLE evaluations (
     iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
     items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB, after_training INTEGER,

@@ -33,7 +33,7 @@ extension StoreError: CustomStringConvertible {
     case .locked(let folder, let holder):
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
         + "or choose another folder"
-    case .otherVersion(let folder, importableSchemaVersion):
+    case .otherVersion(let folder, importableSchemaVersion..<schemaVersion):
       "\(folder) is a run of comd 2.0, which this version cannot resume or show; it is left "
         + "unchanged. To reuse its answers, start a run in another --dir with `--results-from "
         + "\(folder)`. Its `student` still loads"

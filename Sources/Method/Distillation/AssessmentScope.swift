@@ -1,59 +1,97 @@
 public import ComdDomain
 
-// Which instructions are judged, and which are augmented.
+// Which instructions are assessed, and which of them the augmentor is given.
 
 extension Method {
-  /// How many instructions an iteration assesses: all of D_C if their difficulty decides which ones
-  /// are augmented, otherwise a tenth, from 20 to 500, for the report (not in the paper).
+  /// The size of a sample that is assessed only for the report.
+  static let reportedAssessments = 20...500
+  /// The size of the sample in which `SourceRule.difficult` looks for failures, in a small run.
+  private static let sourceAssessmentsMin = 400
+  /// With `SourceRule.difficult`, one source in this many is random, so that no skill dies out.
+  private static let sourcesPerRandomOne = 4
+  /// A few failures, which may be the teacher's own errors, must not decide a whole iteration.
+  private static let usesPerFailureMax = 4
+
+  /// How many instructions an iteration assesses. The paper's rule needs all of D_C. Otherwise, a
+  /// sample of about a tenth is enough.
   ///
   /// - Parameter cache: the size of D_C.
   public func assessedCount(in iteration: Int, cache: Int) -> Int {
-    if iteration < iterations, usesDifficulty(cache: cache) { return cache }
-    return min(cache, 500, max(20, cache / 10))
+    if iteration < iterations {
+      if usesPapersRule(cache: cache) { return cache }
+      if minNewInstructions == nil, sources == .difficult {
+        return min(cache, max(Self.sourceAssessmentsMin, cache / 10))
+      }
+    }
+    let reported = Self.reportedAssessments
+    return min(cache, reported.upperBound, max(reported.lowerBound, cache / 10))
   }
 
-  /// The instructions to assess, in id order.
+  /// The instructions to assess, in random order.
   public func instructionsToAssess(in iteration: Int, pools: Pools) -> [Instruction] {
     let count = assessedCount(in: iteration, cache: pools.cache.count)
-    if count == pools.cache.count { return pools.cache }
     var random = SeededRandom(seed: Seeds(run: seed).lastAssessed)
-    return random.shuffled(pools.cache).prefix(count).sorted { $0.id < $1.id }
+    return Array(random.shuffled(pools.cache).prefix(count))
   }
 
-  /// The augmentor's seed instructions, in id order.
+  /// The sources of an iteration's new instructions, with the most important ones first.
   ///
-  /// By default they are a random sample of the size of the user's dataset: for equal requests,
-  /// that did better than paying a judge to choose (docs/results.md). With `minNewInstructions`,
-  /// they are chosen as in the paper, and a limit on requests drops the easy ones first.
+  /// With `minNewInstructions`, they are chosen as in the paper, and otherwise by `sources`.
   ///
-  /// - Parameter isUsable: false for an instruction that the teacher could not answer.
+  /// - Parameters:
+  ///   - count: how many are wanted; nil for as many as the user has instructions. The paper's rule
+  ///     decides the number itself.
+  ///   - isUsable: false for an instruction that the teacher could not answer.
+  /// - Returns: an instruction occurs several times if there are fewer than `count`.
   public func instructionsToAugment(
-    in iteration: Int, pools: Pools, plan: RequestPlan?, assessments: [InstructionID: Assessment],
+    _ count: Int?, in iteration: Int, pools: Pools, assessments: [InstructionID: Assessment],
     isUsable: (InstructionID) -> Bool
   ) -> [InstructionID] {
     let seed = Seeds(run: self.seed).easySample(iteration: iteration)
-    let limit = sourcesMax(requests: plan?.perIteration)
     var random = SeededRandom(seed: seed, "limit")
-    guard usesDifficulty(cache: pools.cache.count) else {
-      let count = minNewInstructions == nil ? min(limit, pools.imported) : limit
-      return random.shuffled(pools.cache.map(\.id).filter(isUsable)).prefix(count).sorted()
+    if let minNewInstructions, iteration > 0 {
+      guard usesPapersRule(cache: pools.cache.count) else {
+        return random.shuffled(pools.cache.map(\.id).filter(isUsable))
+      }
+      let choice = chooseForAugmentation(
+        assessments.map { ($0.key, $0.value) }, atLeast: minNewInstructions, seed: seed)
+      return random.shuffled(choice.difficult) + random.shuffled(choice.easy)
     }
-    let choice = chooseForAugmentation(
-      assessments.map { ($0.key, $0.value) }, atLeast: minNewInstructions ?? pools.imported,
-      seed: seed)
-    return (random.shuffled(choice.difficult) + random.shuffled(choice.easy)).prefix(limit).sorted()
+
+    // Random sources are the user's own instructions, so that the pool does not drift from them.
+    let imported = pools.imported.map(\.id).filter(isUsable)
+    let difficult = assessments.filter(\.value.isDifficult).keys.sorted()
+    let total = count ?? imported.count
+    let mayRepeat = count != nil || instructionsPerRequest > 1
+    let available = difficult.count * (mayRepeat ? Self.usesPerFailureMax : 1)
+    let wanted = sources == .difficult ? total - total / Self.sourcesPerRandomOne : 0
+    let failures = random.dealing(min(wanted, available), from: difficult)
+    let taken = mayRepeat ? [] : Set(failures)
+    let others = random.dealing(
+      total - failures.count, from: imported.filter { !taken.contains($0) })
+    return random.shuffled(failures + others)
   }
 
   /// False by default, and if the paper's rule would choose every instruction: no difficulty is
   /// below that of two perfect answers.
-  private func usesDifficulty(cache: Int) -> Bool {
+  private func usesPapersRule(cache: Int) -> Bool {
     (minNewInstructions ?? cache) < cache && threshold > 1 / scoreRange.upperBound
   }
 }
 
-extension Pools {
-  /// The number of the user's instructions.
-  fileprivate var imported: Int {
-    cache.prefix { if case .imported = $0.lineage { true } else { false } }.count
+extension Assessment {
+  fileprivate var isDifficult: Bool {
+    if case .judged(_, _, _, let isDifficult) = self { isDifficult } else { false }
+  }
+}
+
+extension SeededRandom {
+  /// Draws `count` elements, and repeats none before all have been drawn.
+  mutating func dealing<Element>(_ count: Int, from elements: [Element]) -> [Element] {
+    var dealt: [Element] = []
+    while dealt.count < count, !elements.isEmpty {
+      dealt += shuffled(elements).prefix(count - dealt.count)
+    }
+    return dealt
   }
 }

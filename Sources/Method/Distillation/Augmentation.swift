@@ -35,16 +35,22 @@ public func chooseForAugmentation(
 ///
 /// - Parameter source: the instruction that the augmentor was given. If it has lettered choices,
 ///   the new one must have them, too; text after the old choices is appended to the new ones.
+///   Otherwise, the reply may end with lines of the source, such as a format instruction.
 public func cleanProposal(
   _ reply: String, like source: String, charactersMax: Int
 ) throws(ProposalRejection) -> String {
   var text = bare(reply)
   guard !text.isEmpty else { throw .empty }
-  var choices = ""
+  var ending = ""
   if let old = ChoiceQuestion(source) {
     guard let new = ChoiceQuestion(text) else { throw .form("without choices") }
     text = new.question
-    choices = "\n" + (new.choices + old.behind).joined(separator: "\n")
+    ending = "\n" + (new.choices + old.behind).joined(separator: "\n")
+  } else if case let lines = nonBlankLines(of: text),
+    lines.dropFirst().allSatisfy({ source.contains($0) })
+  {
+    text = lines.first ?? ""
+    ending = lines.dropFirst().map { "\n" + $0 }.joined()
   }
   guard !text.contains(where: \.isNewline) else { throw .form("more than one line") }
   text = bare(text)
@@ -52,7 +58,7 @@ public func cleanProposal(
   guard text.contains(where: { $0.isLetter || $0.isNumber }) else {
     throw .form("no letter or digit")
   }
-  text += choices
+  text += ending
   guard text.count <= charactersMax else {
     throw .form("longer than \(charactersMax) characters")
   }
@@ -71,7 +77,7 @@ public struct ChoiceQuestion: Hashable, Sendable {
 
   /// - Returns: nil for a text without choices.
   public init?(_ text: String) {
-    let lines = text.split(whereSeparator: \.isNewline).map(trimmed).filter { !$0.isEmpty }
+    let lines = nonBlankLines(of: text)
     guard let start = lines.firstIndex(where: { choice($0, "A") != nil }) else { return nil }
     question = lines[..<start].joined(separator: " ")
     var rest = lines[start...]
@@ -91,6 +97,10 @@ public struct ChoiceQuestion: Hashable, Sendable {
     choices[last] = ([choices[last]] + rest.prefix(length - 1)).joined(separator: " ")
     behind = Array(rest.dropFirst(length - 1))
   }
+}
+
+func nonBlankLines(of text: String) -> [String] {
+  text.split(whereSeparator: \.isNewline).map(trimmed).filter { !$0.isEmpty }
 }
 
 /// The text of `A. dog`, `A) dog` or `(A) dog`; nil if the line is not this choice.

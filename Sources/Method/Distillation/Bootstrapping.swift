@@ -75,7 +75,7 @@ public struct FirstDecision: Hashable, Sendable {
 public func admitFirstInstructions(
   _ replies: [FirstReply], method: Method, prompts: PromptSet
 ) -> [FirstDecision] {
-  var index = SimilarityIndex(of: [], images: [], limit: method.rougeLMax)
+  var index = SimilarityIndex(of: [], images: [], method: method)
   return zip(replies, 1...).map { reply, number in
     do throws(ProposalRejection) {
       guard let raw = reply.text else { throw .failed }

@@ -1,10 +1,13 @@
 import ComdDomain
 
 /// A role's default prompt, which the user can override.
-///
-/// Small models are sensitive to the wording of `bootstrap`, `augmentor` and `tasks`: they answer
-/// or copy a question that stands near the end of the prompt. See docs/log/method.md.
-public func defaultPrompt(_ role: PromptRole) -> String {
+public func defaultPrompt(_ role: PromptRole, preset: MethodPreset = .standard) -> String {
+  preset == .smallTeacher ? smallTeacherPrompt(role) : standardPrompt(role)
+}
+
+/// For a capable teacher. As in section 3.3.3 of the paper, a new instruction has the task type and
+/// the difficulty of its source, and other content. The three task types are LLaVA's.
+private func standardPrompt(_ role: PromptRole) -> String {
   switch role {
   case .system:
     """
@@ -47,15 +50,31 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .augmentor:
     """
-    A quiz already has the question "{question}" It needs another one of this kind ({task}), at \
-    least as difficult. If it has choices, so must the new one.
-    {image}
-    Write one question about a different part of this image. Begin it with a different question \
-    word, such as "Which", "Where" or "How". Reply with the question only.
+    This example may be about another image. Its task type is: {task}.
+
+    {question}
+
+    Write one question or instruction about this image that tests the same skill as the example, \
+    is as difficult, and differs in content. It must be answerable from the image. Keep the \
+    example's language, and any sentence about the format of the answer. If the example has \
+    lettered choices, so must yours. Reply with the new instruction only.
+    """
+  case .augmentorList:
+    """
+    These examples may be about other images:
+
+    {questions}
+
+    For each example, write one question or instruction about this image that tests the same \
+    skill and is as difficult. Each must be answerable from the image, and differ in content from \
+    the others. Do not favor questions whose answer is yes. Keep the example's language, and any \
+    sentence about the format of the answer. Reply with a numbered list in the same order, with \
+    one line for each, and without answers. Write N/A where the image does not suit an example.
     """
   case .bootstrap:
     """
-    Write one question about this image: {task}. Reply with the question only.
+    Write one question or instruction that a user might have about this image: {task}. It must be \
+    answerable from the image, and not without it. Reply with that one line only.
     """
   case .captions:
     """
@@ -70,10 +89,37 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .tasks:
     """
+    conversation: a question with a definite answer, for example on the kind, number, color, \
+    position or text of objects
+    detail: a request to describe the scene, or a part of it
+    complex: a question that takes several steps of reasoning
+    """
+  }
+}
+
+/// Small models are sensitive to the wording: they answer or copy a question that stands near the
+/// end of the prompt. These texts were tuned on SmolVLM-500M: see docs/log/method.md.
+private func smallTeacherPrompt(_ role: PromptRole) -> String {
+  switch role {
+  case .augmentor:
+    """
+    A quiz already has the question "{question}" It needs another one of this kind ({task}), at \
+    least as difficult. If it has choices, so must the new one.
+    {image}
+    Write one question about a different part of this image. Begin it with a different question \
+    word, such as "Which", "Where" or "How". Reply with the question only.
+    """
+  case .bootstrap:
+    """
+    Write one question about this image: {task}. Reply with the question only.
+    """
+  case .tasks:
+    """
     conversation: a question about the appearance of the main subject
     detail: a question about the details of the scene and its setting
     complex: a question about what is happening, which needs reasoning but can be answered by \
     looking closely
     """
+  case .system, .judge, .preference, .augmentorList, .captions: standardPrompt(role)
   }
 }

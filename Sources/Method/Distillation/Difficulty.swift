@@ -34,12 +34,11 @@ public func difficulty(_ scores: ScorePair) -> Double {
 }
 
 /// Scores without a judge: the teacher's answer is the reference and gets 10; the student's gets
-/// from 1 (no word in common) to 10 (the same words). Answers without words, such as symbols, agree
-/// only if they are identical.
+/// from 1 to 10.
 ///
+/// - Parameter agreement: how far the student's answer agrees with the teacher's, from 0 to 1.
 /// - Returns: multiples of 1/100.
-public func agreementScores(teacher: String, student: String) -> ScorePair {
-  let agreement = similarity(of: student, to: teacher)
+public func agreementScores(_ agreement: Double) -> ScorePair {
   let worst = scoreRange.lowerBound
   let best = scoreRange.upperBound
   return ScorePair(

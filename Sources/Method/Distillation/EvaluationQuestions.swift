@@ -22,6 +22,8 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
   public var choices: [String]?
   /// See `Instruction.reference`.
   public var reference: String?
+  /// The task type of the instruction that this question was made from.
+  public var type: InstructionType?
 
   public var images: [Digest] { messages.flatMap(\.images) }
   /// As `Instruction.text`.
@@ -31,6 +33,7 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
   public init(_ instruction: Instruction) {
     messages = instruction.messages
     reference = instruction.reference
+    type = instruction.type
   }
 
   public init(images: [Digest], text: String, answerPrefix: String? = nil) {
@@ -48,17 +51,4 @@ public struct ValidationCredits: Hashable, Sendable {
   public var warning: String?
 
   public init(_ credits: [Int: Double]) { self.credits = credits }
-
-  /// Scores free-form replies by their ROUGE-L similarity to the teacher's, which tolerates
-  /// truncation. Questions that the teacher could not answer do not count.
-  ///
-  /// - Parameters:
-  ///   - replies: the subject's replies, by item.
-  ///   - teacher: the teacher's replies, by item.
-  public init(comparing replies: [Int: GenerationResult], to teacher: [Int: GenerationResult]) {
-    credits = [:]
-    for (item, reference) in teacher {
-      credits[item] = replies[item].map { similarity(of: $0.text, to: reference.text) } ?? 0
-    }
-  }
 }

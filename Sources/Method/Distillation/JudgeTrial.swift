@@ -33,6 +33,8 @@ public struct JudgeTrial: Hashable, Sendable {
 
   /// With fewer pairs, the judge is not tested.
   public static let pairsRange = 12...24
+  /// All pairs, in both orders, in both ways of asking.
+  static let requestsMax = 4 * pairsRange.upperBound
   /// These are asked first, and show whether the replies have scores at all.
   private static let pilotPairs = 4
 

@@ -9,8 +9,24 @@ public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
   case preference
   /// Scores parsed from the judge's generated text, as in the paper; the text may contain none.
   case written
-  /// No judge: the ROUGE-L similarity of the student's answer to the teacher's.
+  /// No judge: the student's answer is compared with the teacher's by its words.
   case agreement
+}
+
+/// The answers that the judge is asked about: `method.judged_answers` in `cluster.yaml`.
+public enum JudgedAnswers: String, Hashable, Codable, Sendable, CaseIterable {
+  /// An answer of a few words is compared with the teacher's directly, which costs no request.
+  case long
+  /// All that differ from the teacher's. A limit on requests then has to cover the judge.
+  case all
+}
+
+/// The instructions from which the augmentor writes new ones: `method.sources` in `cluster.yaml`.
+public enum SourceRule: String, Hashable, Codable, Sendable, CaseIterable {
+  /// Mostly those that the student has failed at, and some random ones.
+  case difficult
+  /// Random ones, whatever the student answers.
+  case random
 }
 
 /// The instructions that an iteration fine-tunes on: `method.train_on` in `cluster.yaml`.
@@ -30,7 +46,7 @@ extension TrainingScope {
 
 /// Where the images of new instructions come from: `method.images` in `cluster.yaml`.
 public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Pretraining images that have no instruction yet, until they run out.
+  /// Images that have no instruction yet, until they run out.
   case fresh
   /// The images of their source instructions, as in the paper.
   case same
@@ -66,6 +82,8 @@ public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
   case standard
   /// The method as described by Li et al. 2023.
   case paper
+  /// Like `standard`, with prompts that a teacher of under a billion parameters can follow.
+  case smallTeacher = "small-teacher"
 }
 
 /// The settings of the method itself, with the paper's values as defaults.
@@ -77,7 +95,7 @@ public struct Method: Hashable, Codable, Sendable {
   /// τ: an instruction is difficult iff its eq. 6 score reaches this.
   public var threshold: Double
   /// If set, an iteration augments the difficult instructions, as many easy ones, and more of
-  /// those up to this number (paper: 0). Nil augments a random sample of the initial pool's size.
+  /// those up to this number (paper: 0). Otherwise `sources` decides.
   public var minNewInstructions: Int?
   /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public var rougeLMax: Double
@@ -97,8 +115,11 @@ public struct Method: Hashable, Codable, Sendable {
   /// The most requests to teacher, judge and augmentor together; nil for no limit. A task has its
   /// own.
   public var maxTeacherRequests: Int?
-  /// Whether that limit has to cover a judge.
-  public var paysJudge = false
+  public var judgedAnswers = JudgedAnswers.long
+  public var sources = SourceRule.difficult
+  /// How many instructions about one image the augmentor writes in one reply (paper: 1).
+  public var instructionsPerRequest = 4
+  public var duplicates = DuplicateRule.contentWords
   public var selection = SelectionRule.random
   /// Candidates that the student answers for each one that is selected; nil for the default.
   public var candidatesPerAnswer: Int?
@@ -123,22 +144,22 @@ public struct Method: Hashable, Codable, Sendable {
 }
 
 extension Method {
-  /// The size of the cache pool in each iteration, if each one admits `minNewInstructions`. An
-  /// existing instruction yields at most one new one.
+  /// An estimate of the size of the cache pool in each iteration, if all new instructions are
+  /// admitted.
   public func instructionsByIteration(first: Int) -> [Int] {
     let shares = maxTeacherRequests.map { RequestShares($0, given: first, method: self) }
-    var counts: [Int] = []
-    for _ in 0..<iterations {
-      guard let last = counts.last else {
-        counts.append(shares?.first ?? first)
-        continue
-      }
-      if shares?.perIteration == 0 { break }
-      let requested = min(
-        last, minNewInstructions ?? first, sourcesMax(requests: shares?.perIteration))
-      let selected = shares.flatMap { $0.candidates > 0 ? $0.perIteration : nil }
-      counts.append(last + (selected ?? requested))
+    var counts = iterations > 0 ? [shares?.first ?? first] : []
+    while counts.count < iterations, shares?.perIteration != 0, let cache = counts.last {
+      counts.append(cache + addedInstructions(to: cache, first: first, shares))
     }
     return counts
+  }
+
+  private func addedInstructions(to cache: Int, first: Int, _ shares: RequestShares?) -> Int {
+    guard let shares else { return min(cache, minNewInstructions ?? first) }
+    if shares.candidates > 0 { return shares.perIteration }
+    let forJudge = judgedAnswers == .all ? judgeShare(of: shares.perIteration) : 0
+    let affordable = newInstructions(forRequests: shares.perIteration - forJudge)
+    return instructionsPerRequest > 1 ? affordable : min(cache, affordable)
   }
 }

@@ -42,7 +42,7 @@ extension RunPhase {
     RunPhase("assessing", iteration: iteration)
   }
 
-  /// The augmentor writes new instructions.
+  /// The augmentor writes new instructions. Those of iteration 0 complete the user's own.
   public static func augmenting(_ iteration: Int) -> RunPhase {
     RunPhase("augmenting", iteration: iteration)
   }
@@ -55,6 +55,8 @@ extension JobArray {
   public static let teacherAnswers = JobArray("teacher answers", role: .teacher, unit: .instruction)
   /// The teacher's answers about a task's training images, indexed by the images' numbers.
   public static let imageAnswers = JobArray("answers about images", role: .teacher, unit: .image)
+  /// The requests that complete a small validation set, indexed by `AugmentorRequest.index`.
+  public static let validationInstructions = JobArray("validation instructions", role: .augmentor)
   /// Indexed by `JudgeTrial.Question.index`.
   public static let judgeTrial = JobArray("judge trial", role: .judge)
 
@@ -74,9 +76,9 @@ extension JobArray {
     JobArray("candidates \(iteration)", role: .student)
   }
 
-  /// Indexed by the instruction that the augmentor is given.
+  /// Indexed by `AugmentorRequest.index`.
   public static func newInstructions(iteration: Int) -> JobArray {
-    JobArray("new instructions \(iteration)", role: .augmentor, unit: .instruction)
+    JobArray("new instructions \(iteration)", role: .augmentor)
   }
 
   /// A model's answers to the evaluation set at index `set`. The teacher's have iteration 0.

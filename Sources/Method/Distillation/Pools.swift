@@ -42,6 +42,9 @@ public struct Pools: Hashable, Sendable {
   /// `D_T` of the current iteration, in id order; empty when an iteration admitted nothing.
   public var tuning: ArraySlice<Instruction> { cache[tuningStart...] }
 
+  /// The instructions with which the run has started, before the augmentor wrote any.
+  public var imported: ArraySlice<Instruction> { cache.prefix { $0.record != nil } }
+
   public init() {}
 
   /// Fills both pools with the imported instructions, numbered from 1 in their order.

@@ -11,23 +11,27 @@ public struct PromptSet: Hashable, Codable, Sendable {
   public var judge: PromptTemplate
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
+  public var augmentorList: PromptTemplate
   public var bootstrap: PromptTemplate
   /// Captioning instructions; never empty.
   public var captions: [String]
   /// Descriptions of task types; a type without one is described by its name.
   public var tasks: [InstructionType: String]
 
-  /// Uses the default texts, except for those given.
+  /// Uses the preset's texts, except for those given.
   ///
   /// - Throws: `PromptError` if a text is invalid for its role.
-  public init(replacing texts: [PromptRole: String] = [:]) throws(PromptError) {
-    func text(_ role: PromptRole) -> String { texts[role] ?? defaultPrompt(role) }
+  public init(replacing texts: [PromptRole: String] = [:], preset: MethodPreset = .standard)
+    throws(PromptError)
+  {
+    func text(_ role: PromptRole) -> String { texts[role] ?? defaultPrompt(role, preset: preset) }
     isSystemBuiltIn = texts[.system] == nil
     system = trimmed(text(.system))
     judge = try PromptTemplate(text(.judge), role: .judge)
     try checkScale(text(.judge))
     preference = try PromptTemplate(text(.preference), role: .preference)
     augmentor = try PromptTemplate(text(.augmentor), role: .augmentor)
+    augmentorList = try PromptTemplate(text(.augmentorList), role: .augmentorList)
     bootstrap = try PromptTemplate(text(.bootstrap), role: .bootstrap)
     captions = lines(of: text(.captions)).map(\.text)
     guard !captions.isEmpty else { throw .empty(.captions) }
@@ -89,22 +93,28 @@ extension PromptSet {
     return prompt(preamble, images, rest, in: template)
   }
 
-  /// Builds the augmentor's prompt for a new instruction: same task type, different content.
+  /// Builds the augmentor's prompt for new instructions: same task type, different content.
   ///
   /// - Source: Li et al. 2023, section 3.3.3.
-  public func newInstruction(
-    from instruction: Instruction, in template: ChatTemplate
-  ) -> Prompt {
-    let (preamble, rest) = augmentor.filled([
-      .question: instruction.text, .task: tasks[instruction.type] ?? instruction.type.name,
-    ])
-    return prompt(preamble, instruction.images, rest, in: template)
+  public func newInstructions(_ request: AugmentorRequest, in template: ChatTemplate) -> Prompt {
+    let text: (preamble: String, rest: String)
+    if request.sources.count == 1, let source = request.sources.first {
+      let task = tasks[source.type] ?? source.type.name
+      text = augmentor.filled([.question: source.text, .task: task])
+    } else {
+      let lines = zip(1..., request.sources).map { number, source in
+        "\(number). " + source.text.split(whereSeparator: \.isNewline).joined(separator: " ")
+      }
+      text = augmentorList.filled([.questions: lines.joined(separator: "\n")])
+    }
+    return prompt(text.preamble, request.images, text.rest, in: template)
   }
 
-  /// The augmentor's prompt without a source instruction.
+  /// The augmentor's prompts without a source instruction.
   func augmentorWording(for type: InstructionType) -> String {
-    let (preamble, rest) = augmentor.filled([.question: "", .task: tasks[type] ?? type.name])
-    return preamble + "\n" + rest
+    let single = augmentor.filled([.question: "", .task: tasks[type] ?? type.name])
+    let list = augmentorList.filled([.questions: ""])
+    return [single.preamble, single.rest, list.preamble, list.rest].joined(separator: "\n")
   }
 
   /// The task type of an image's first instruction `turn`: the types take turns, sorted by name.

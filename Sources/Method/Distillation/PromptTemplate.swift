@@ -10,6 +10,8 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   case preference
   /// The augmentor's prompt for one new instruction.
   case augmentor
+  /// The augmentor's prompt for a numbered list of new instructions.
+  case augmentorList = "augmentor_list"
   /// The teacher's prompt for one of the first instructions, in a run that has only images.
   case bootstrap
   /// Captioning instructions for projector pretraining, one per line; each pair gets a random one.
@@ -25,6 +27,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     switch self {
     case .judge, .preference: [.question, .firstAnswer, .secondAnswer]
     case .augmentor: [.question, .task]
+    case .augmentorList: [.questions]
     case .system, .bootstrap, .captions, .tasks: []
     }
   }
@@ -39,6 +42,8 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
 /// A variable in a prompt template, written `{name}`.
 public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case question
+  /// A numbered list, with one instruction on each line.
+  case questions
   case firstAnswer = "answer_1"
   case secondAnswer = "answer_2"
   case task

@@ -89,11 +89,13 @@ public struct RequestBuilder: Sendable {
     judgment(of: answers, order: question.order, scores: scores, seed: seeds.judgeTrial(question))
   }
 
-  /// Asks the augmentor for an instruction like `source`, about the images of `source`.
-  public func newInstruction(from source: Instruction, iteration: Int) -> GenerationRequest {
-    let prompt = prompts.newInstruction(from: source, in: roles.augmentor.template)
-    let seed = seeds.newInstruction(from: source.id, iteration: iteration)
-    return request(to: models.augmentor, as: roles.augmentor, prompt, seed: seed)
+  /// Asks the augmentor for an instruction like each source. The token limit applies to each.
+  public func newInstructions(_ asked: AugmentorRequest, iteration: Int) -> GenerationRequest {
+    var role = roles.augmentor
+    role.sampling.maxTokens *= asked.sources.count
+    let prompt = prompts.newInstructions(asked, in: role.template)
+    let seed = seeds.newInstructions(asked.index, iteration: iteration)
+    return request(to: models.augmentor, as: role, prompt, seed: seed)
   }
 
   /// Asks a question of an evaluation set as it is worded there.

@@ -4,9 +4,12 @@
 /// - Returns: 0 when either text has no word.
 /// - Source: Lin 2004, eq. 2 to 4 with β = 1.
 public func rougeL(_ candidate: String, _ reference: String) -> Double {
-  let m = words(of: candidate)
-  let n = words(of: reference)
-  return fMeasure(common: commonSubsequence(m, n), m.count, n.count)
+  rougeL(words(of: candidate), words(of: reference))
+}
+
+/// ROUGE-L's F-measure of two texts that are already split into words.
+public func rougeL<Word: Equatable>(_ candidate: [Word], _ reference: [Word]) -> Double {
+  fMeasure(common: commonSubsequence(candidate, reference), candidate.count, reference.count)
 }
 
 /// Uses a single division, so that 7 common words in two 10-word texts give exactly 0.7.

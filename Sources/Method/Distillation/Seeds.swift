@@ -48,8 +48,9 @@ public struct Seeds: Hashable, Sendable {
     return draw("judge check", item: item, attempt: question.attempt)
   }
 
-  public func newInstruction(from source: InstructionID, iteration: Int) -> UInt64 {
-    draw("new instruction", iteration: iteration, item: source.number)
+  /// - Parameter index: `AugmentorRequest.index`.
+  public func newInstructions(_ index: Int, iteration: Int) -> UInt64 {
+    draw("new instruction", iteration: iteration, item: Int64(index))
   }
 
   /// For an item of an evaluation set. All models that answer it share the seed.
@@ -73,7 +74,7 @@ public struct Seeds: Hashable, Sendable {
   /// For an iteration's candidates; 0 for the instructions of the first iteration.
   public func selection(iteration: Int) -> UInt64 { draw("selection", iteration: iteration) }
 
-  /// For the sample of instructions that are judged only for the report.
+  /// For the sample of instructions that are assessed.
   public var lastAssessed: UInt64 { draw("last assessed") }
 
   /// For choosing the images of new instructions.

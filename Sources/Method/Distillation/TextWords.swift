@@ -40,6 +40,19 @@ public func words(of text: String) -> [String] {
   return words
 }
 
+/// The `words` of a text, without articles, auxiliary verbs and phrases such as "in the image".
+/// Only English ones are known: in another language, every word is a content word.
+public func contentWords(of text: String) -> [String] {
+  words(of: text).filter { !fillerWords.contains($0) }
+}
+
+private let fillerWords = Set(
+  words(
+    of: """
+      a an the this that these those there here it its s is are be do does has have can could you
+      please see seen visible in of image picture photo photograph show shows shown
+      """))
+
 /// Normalizes text for comparison: lowercases it, maps full-width characters and the digits of all
 /// scripts to ASCII, and removes invisible characters such as soft hyphens.
 ///

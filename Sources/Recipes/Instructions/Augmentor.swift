@@ -4,11 +4,12 @@ import ComdDomain
 import ComdSettings
 import ComdStore
 
-/// Writes the next iteration's instructions from some of the present ones.
+/// Writes new instructions from some of the present ones.
 struct Augmentor {
   private let run: RunContext
   private let inputs: RunInputs
   private let plan: InstructionPlan
+  private let allowance: RequestAllowance
 
   private var method: Method { inputs.settings.method }
   private var prompts: PromptSet { inputs.preparation.prompts }
@@ -17,87 +18,119 @@ struct Augmentor {
     self.run = run
     self.inputs = inputs
     plan = data.plan
+    allowance = data.allowance
   }
 
-  /// Asks for one new instruction for each source, and filters the replies: see `admit`.
+  /// Writes the next iteration's instructions, and filters them: see `admit`.
   ///
   /// - Returns: the admitted instructions, with their ids.
   /// - Source: Li et al. 2023, section 3.3.3.
   func writeInstructions(from pools: Pools, iteration: Int) async throws -> [Instruction] {
     try await run.phase(.augmenting(iteration)) {
-      let sources = try sources(in: pools, iteration: iteration)
-      guard try await passesPilot(sources, pools, iteration: iteration) else { return }
-      let proposals = try await proposals(from: sources, iteration: iteration)
-      var next = pools
-      let decisions = admit(
-        proposals, to: &next, iteration: iteration, method: method, prompts: prompts)
-      try run.record(
-        records(of: decisions, iteration: iteration)
-          + [.instructions(Array(next.tuning), iteration: iteration + 1)])
-      await warn(unusable: proposals.count - next.tuning.count, of: proposals.count)
+      let limit = try allowance.augmentation(in: iteration, pools)
+      try await write(from: pools, limit: limit, iteration: iteration)
     }
     return try run.store.tuningPool(of: iteration + 1, after: pools)
   }
 
-  /// The instructions that the augmentor is given. Each has the image that its new instruction will
-  /// be about: an unused one, if there are any (paper: its own).
-  private func sources(in pools: Pools, iteration: Int) throws -> [Instruction] {
-    let unanswered = try run.store.unansweredInstructions()
-    let chosen = method.instructionsToAugment(
-      in: iteration, pools: pools, plan: plan.requests,
+  /// Completes a small first pool and a small validation set, with instructions like the user's
+  /// about unused images. This is not in the paper.
+  ///
+  /// - Returns: both pools before the first iteration.
+  func completeFirstInstructions(_ imported: Pools) async throws -> Pools {
+    guard plan.completesFirstInstructions else { return imported }
+    let _: [EvaluationQuestion] = try await run.phase(.augmenting(0)) {
+      let passed = try await write(from: imported, limit: plan.firstPoolRequests, iteration: 0)
+      return passed ? try await writeValidationQuestions(like: imported) : []
+    }
+    var pools = Pools()
+    pools.refresh(withNumbered: try run.store.tuningPool(of: 1, after: pools))
+    return pools
+  }
+
+  /// Records the admitted instructions as the tuning pool of the next iteration.
+  ///
+  /// - Parameter limit: the most requests for writing and answering them.
+  /// - Returns: false if the augmentor has failed its pilot.
+  @discardableResult
+  private func write(from pools: Pools, limit: Int?, iteration: Int) async throws -> Bool {
+    // Iteration 0 precedes the teacher's answers, although their quarantines outlast a retraction.
+    let unanswered = iteration == 0 ? [] : try run.store.unansweredInstructions()
+    let sources = method.instructionsToAugment(
+      limit.map(method.newInstructions), in: iteration, pools: pools,
       assessments: try run.store.assessments(iteration: iteration)
     ) { !unanswered.contains($0) }
-    var sources = chosen.compactMap { pools[$0] }
-    let seed = Seeds(run: method.seed).freshImages(iteration: iteration)
-    let fresh = freshImages(for: sources, from: plan.freshImages, in: pools, seed: seed)
-    for index in sources.indices {
-      if let image = fresh[sources[index].id] { sources[index].images = [image] }
-    }
-    return sources
+    let requests = method.augmentorRequests(
+      from: sources.compactMap { pools[$0] }, fresh: plan.freshImages, pools: pools, limit: limit,
+      iteration: iteration)
+    guard try await passesPilot(requests, pools, iteration: iteration) else { return false }
+
+    let replies = try await ask(requests, as: .newInstructions(iteration: iteration), iteration)
+    var next = pools
+    let decisions = admit(
+      Array(replies.joined()), to: &next, iteration: iteration, method: method, prompts: prompts)
+    try run.record(
+      records(of: decisions, iteration: iteration)
+        + [.instructions(Array(next.tuning), iteration: iteration + 1)])
+    await warn(unusable: decisions.count - next.tuning.count, of: decisions.count)
+    return true
+  }
+
+  private func writeValidationQuestions(like pools: Pools) async throws -> [EvaluationQuestion] {
+    let requests = method.validationRequests(about: plan.validationImages, like: pools.cache)
+    let replies = try await ask(requests, as: .validationInstructions, 0)
+    var scratch = pools
+    let decisions = admit(
+      Array(replies.joined()), to: &scratch, iteration: 0, method: method, prompts: prompts)
+    await warn(unusable: decisions.count - scratch.tuning.count, of: decisions.count)
+    return scratch.tuning.map(EvaluationQuestion.init)
   }
 
   /// Sends a few requests ahead of the others: see `Pilot`. After a failed pilot no instruction is
   /// admitted, because so few are not worth an iteration.
-  private func passesPilot(_ sources: [Instruction], _ pools: Pools, iteration: Int) async throws
-    -> Bool
+  private func passesPilot(_ requests: [AugmentorRequest], _ pools: Pools, iteration: Int)
+    async throws -> Bool
   {
-    guard let pilot = method.pilot(of: sources) else { return true }
-    let proposals = try await proposals(
-      from: pilot, iteration: iteration, followedBy: sources.count - pilot.count)
+    guard let pilot = method.pilot(of: requests) else { return true }
+    let replies = try await ask(
+      pilot, as: .newInstructions(iteration: iteration), iteration,
+      followedBy: requests.count - pilot.count)
+    let proposals = replies.compactMap(\.first)
     let rejected = rejections(
       of: proposals, in: pools, iteration: iteration, method: method, prompts: prompts)
     if Pilot.passes(usable: proposals.count - rejected.count) { return true }
     try run.record(records(of: rejected, iteration: iteration))
-    await warn(unusable: rejected.count, of: proposals.count, ", so it gets no more requests")
+    await warn(
+      unusable: rejected.count, of: proposals.count, ", so it gets no more requests in this phase")
     return false
   }
 
-  private func proposals(from sources: [Instruction], iteration: Int, followedBy others: Int = 0)
-    async throws -> [Proposal]
-  {
-    let requests = Requests(.newInstructions(iteration: iteration), about: sources[...]) {
-      [inputs] in inputs.requests.newInstruction(from: $0, iteration: iteration)
+  /// - Returns: the proposals of each request.
+  private func ask(
+    _ requests: [AugmentorRequest], as array: JobArray, _ iteration: Int, followedBy others: Int = 0
+  ) async throws -> [[Proposal]] {
+    if requests.isEmpty { return [] }
+    let list = Requests(array, for: requests, index: \.index, record: \.sources.first?.record) {
+      [inputs] in inputs.requests.newInstructions($0, iteration: iteration)
     }
-    try await run.ask(requests, followedBy: others)
-    let replies = try run.store.results(of: requests.array)
-    return sources.map { source in
-      let reply = replies[source.id.jobIndex]
-      return Proposal(
-        from: source.id, images: source.images, reply: reply?.text,
-        isTruncated: reply?.stop.isTruncated ?? false)
-    }
+    try await run.ask(list, followedBy: others)
+    let replies = try run.store.results(of: array)
+    return requests.map { $0.proposals(in: replies[$0.index]) }
   }
 
   private func records(of decisions: [Decision], iteration: Int) -> [Record] {
-    decisions.map { .proposal(from: $0.from, iteration: iteration, $0.outcome) }
+    decisions.enumerated().map { number, decision in
+      .proposal(from: decision.from, iteration: iteration, number: number, decision.outcome)
+    }
   }
 
-  private func warn(unusable: Int, of replies: Int, _ consequence: String = "") async {
-    guard unusable >= 10, 2 * unusable > replies else { return }
+  private func warn(unusable: Int, of proposals: Int, _ consequence: String = "") async {
+    guard unusable >= 10, 2 * unusable > proposals else { return }
+    let preset = inputs.settings.preset == .standard ? "`--preset small-teacher`, " : ""
     await run.show(
       .warning(
-        "\(unusable) of the augmentor's \(replies) replies are malformed or near-duplicates"
-          + "\(consequence). Try a stronger `models.augmentor`, or your own augmentor.txt in the "
-          + "`prompts` folder"))
+        "\(unusable) of the augmentor's \(proposals) instructions are missing, malformed or "
+          + "near-duplicates\(consequence). Try \(preset)a stronger `models.augmentor`, or your "
+          + "own augmentor.txt in the `prompts` folder"))
   }
 }

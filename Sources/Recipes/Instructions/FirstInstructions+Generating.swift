@@ -97,7 +97,8 @@ struct UnusableInstructions: Error, CustomStringConvertible {
     let example = decisions.first { $0.reply.text != nil && $0.instruction == nil }
     description =
       problem + (example.map { " (the first: \($0))" } ?? "")
-      + ". Start a new run with another teacher, a larger `max_new_tokens.instruction` or your "
+      + ". Start a new run with another teacher, `--preset small-teacher`, "
+      + "a larger `max_new_tokens.instruction` or your "
       + "own \(PromptRole.bootstrap.fileName) in the `prompts` folder, or write the file "
       + "`data.instructions` yourself and rerun the command to resume"
   }

@@ -1,41 +1,34 @@
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
+import ComdEvaluation
 import ComdSettings
 import ComdStore
-
-/// What a run without a task decides when it starts, besides its first pool.
-struct InstructionPlan: Codable, Sendable {
-  /// Some of the user's instructions, on which no student is trained; nil if there are none.
-  var validation: EvaluationQuestions?
-  /// Images that no instruction uses yet, in the order in which new instructions take them.
-  var freshImages: [Digest] = []
-  /// Nil if the run has no limit on requests.
-  var requests: RequestPlan?
-
-  /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
-  fileprivate var isPlausible: Bool { (0..<(1 << 40)).contains(requests?.perIteration ?? 0) }
-}
 
 /// The user's instructions, divided into the first pool, the validation set and the candidates.
 struct InstructionData {
   let inputs: RunInputs
   let plan: InstructionPlan
-  /// Both pools before the first iteration (eq. 4).
-  let firstPools: Pools
+  /// Both pools, with the user's instructions (eq. 4).
+  let importedPools: Pools
 
   private var method: Method { inputs.settings.method }
 
   /// Whether later iterations get their instructions from the augmentor. They do not if there are
   /// candidates to select from, or if the limit on requests leaves none for the augmentor.
   var augments: Bool {
-    let hasCandidates = plan.requests?.candidates.isEmpty == false
-    return !hasCandidates && method.sourcesMax(requests: plan.requests?.perIteration) > 0
+    guard let requests = plan.requests else { return true }
+    return requests.augments || method.judgedAnswers == .all
   }
 
-  /// Agreement is the ROUGE-L similarity of the student's answer to the teacher's.
-  var validation: ValidationSet? {
-    guard let questions = plan.validation else { return nil }
+  var allowance: RequestAllowance { RequestAllowance(inputs: inputs, plan: plan.requests) }
+
+  /// Nil if the run has no validation questions. See `TeacherAnswer.agreement` for their scores.
+  func validationSet() throws -> ValidationSet? {
+    let questions = EvaluationQuestions(
+      name: RunReport.validationSet, items: try plan.validationQuestions(in: inputs.store),
+      sampling: RoleSampling(temperature: 0, maxTokens: inputs.settings.maxTokens.answer))
+    if questions.items.isEmpty { return nil }
     return ValidationSet(
       count: questions.items.count, studentSubjects: [.student, .studentBlind],
       request: { [inputs] item, subject, model, iteration in
@@ -43,7 +36,14 @@ struct InstructionData {
           item: item, of: questions, at: inputs.validationIndex, by: subject, model: model,
           iteration: iteration)
       },
-      score: { replies, _, _, teacher in ValidationCredits(comparing: replies, to: teacher) })
+      score: { replies, _, _, teacher in
+        var credits: [Int: Double] = [:]
+        for (item, question) in questions.items.enumerated() {
+          let reference = TeacherAnswer(teacher[item], to: question.text)
+          credits[item] = reference?.agreement(of: replies[item].answer)
+        }
+        return ValidationCredits(credits)
+      })
   }
 
   /// Selects the next iteration's instructions from the candidates: see `SelectionRule`.
@@ -85,16 +85,14 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
   var pools = Pools()
   if try store.hasFixedInputs() {
     try inputs.checkResumedFiles { _ = try preparation.readInstructions(for: models) }
-    guard let stored: InstructionPlan = try store.largeValue(Fact.instructionPlan) else {
-      throw StoreError.corrupt(path: store.folder + "/run.sqlite", reason: "its plan is missing")
-    }
-    guard stored.isPlausible else {
-      throw StoreError.corrupt(path: store.folder + "/run.sqlite", reason: "its plan is invalid")
-    }
-    plan = stored
+    plan = try store.instructionPlan()
     try FirstInstructions.warnIfRetracted(inputs)
     try await inputs.begin(showing: nil)
     pools.refresh(withNumbered: try store.tuningPool(of: 1, after: pools))
+    // An interrupted phase may already have recorded what the augmentor has added.
+    if plan.completesFirstInstructions {
+      pools = Pools(imported: pools.imported.map(InstructionDraft.init))
+    }
   } else {
     let planned = try planInstructions(inputs)
     let pool = planned.pool
@@ -106,7 +104,7 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
     pools.refresh(withNumbered: pool)
   }
 
-  let data = InstructionData(inputs: inputs, plan: plan, firstPools: pools)
+  let data = InstructionData(inputs: inputs, plan: plan, importedPools: pools)
   let method = inputs.settings.method
   run.progress.show(pools)
   run.progress.update { figures in
@@ -119,34 +117,28 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
     } between: { iteration in
       data.augments ? .augmenting(iteration) : .selecting(iteration)
     }
+    if plan.completesFirstInstructions { figures.phases.insert(.augmenting(0), at: 0) }
   }
   return data
 }
 
-/// Reads the instructions file, and divides it under the limit on requests.
-func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan: InstructionPlan) {
-  let preparation = inputs.preparation
-  let imported = try preparation.readInstructions(for: inputs.models.prompted)
-  var pool = imported.instructions
-  try preparation.checkVision(inputs.models.prompted, asked: pool, [])
-
-  var plan = InstructionPlan()
-  if !imported.validation.isEmpty {
-    plan.validation = EvaluationQuestions(
-      name: RunReport.validationSet,
-      items: imported.validation.map { EvaluationQuestion($0.instruction) },
-      sampling: RoleSampling(temperature: 0, maxTokens: inputs.settings.maxTokens.answer))
-  }
-  let evaluationSets = inputs.benchmarks.map(\.questions) + [plan.validation].compactMap(\.self)
-  plan.freshImages = try preparation.freshImages(without: evaluationSets)
-  plan.requests = try preparation.requestPlan(
-    for: &pool, evaluated: inputs.benchmarkRequests + imported.validation.count)
-  preparation.logSelection(
-    of: plan.requests?.perIteration ?? 0, from: plan.requests?.candidates.count ?? 0)
-  return (pool, plan)
+extension GenerationResult? {
+  /// The reply without its reasoning; empty if there is none.
+  var answer: String { flatMap { withoutReasoning($0.text) } ?? "" }
 }
 
 extension RunStore {
+  /// - Throws: `StoreError.corrupt` if the plan is missing or invalid.
+  func instructionPlan() throws -> InstructionPlan {
+    guard let plan: InstructionPlan = try largeValue(Fact.instructionPlan) else {
+      throw StoreError.corrupt(path: folder + "/run.sqlite", reason: "its plan is missing")
+    }
+    guard plan.isPlausible else {
+      throw StoreError.corrupt(path: folder + "/run.sqlite", reason: "its plan is invalid")
+    }
+    return plan
+  }
+
   /// The recorded instructions that are new in an iteration.
   ///
   /// - Throws: `StoreError.corrupt` unless their ids continue those of `pools`.

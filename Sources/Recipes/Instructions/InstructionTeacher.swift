@@ -31,10 +31,12 @@ struct InstructionTeacher {
     try await run.ask(requests(instructions[...]), toleratesFailures: true)
   }
 
-  /// The answer that the student's is compared with; nil if its job was quarantined.
+  /// The answer that the student's is compared with; nil if its job was quarantined, or if the
+  /// reply has nothing but reasoning.
   func storedAnswer(to instruction: Instruction) throws -> String? {
     if let reference = reference(of: instruction) { return reference }
-    return try run.store.result(of: JobArray.teacherAnswers[instruction.id.jobIndex])?.text
+    let reply = try run.store.result(of: JobArray.teacherAnswers[instruction.id.jobIndex])
+    return reply.flatMap { withoutReasoning($0.text) }
   }
 
   /// The answers that an iteration trains on. The teacher's have to pass the filters, and lose the

@@ -2,22 +2,26 @@ import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
+import ComdEvaluation
 import ComdSettings
 import ComdStore
+import Logging
 
 /// Measures how difficult each instruction is for the student, from the judge's scores of the
-/// teacher's and the student's answers.
+/// teacher's and the student's answers. By default, short answers are compared without the judge.
 struct Judge {
   private let run: RunContext
   private let inputs: RunInputs
   private let teacher: InstructionTeacher
+  private let allowance: RequestAllowance
 
   private var method: Method { inputs.settings.method }
 
-  init(_ run: RunContext, _ inputs: RunInputs, teacher: InstructionTeacher) {
+  init(_ run: RunContext, _ inputs: RunInputs, teacher: InstructionTeacher, data: InstructionData) {
     self.run = run
     self.inputs = inputs
     self.teacher = teacher
+    allowance = data.allowance
   }
 
   /// Records an `Assessment` of each instruction, which `store.assessments(iteration:)` returns.
@@ -29,8 +33,7 @@ struct Judge {
   func assessDifficulty(for student: Digest, on pools: Pools, iteration: Int) async throws {
     let scores = try await testedScoreSource(on: pools)
     try await run.phase(.assessing(iteration)) {
-      let instructions = method.instructionsToAssess(in: iteration, pools: pools)
-      try await teacher.replaceRetractedAnswers(to: instructions)
+      let instructions = try await instructionsToAssess(in: pools, iteration, scores: scores)
       var assessments = try AssessmentLog(run, iteration: iteration)
       let unanswered = try run.store.unansweredInstructions()
       let remaining = instructions.filter {
@@ -66,23 +69,49 @@ struct Judge {
     }
   }
 
+  /// A random sample, which ends where the limit on requests allows no further judgment. It is in
+  /// id order, so that the instructions about an image follow each other and share its KV cache.
+  private func instructionsToAssess(in pools: Pools, _ iteration: Int, scores: ScoreSource)
+    async throws -> [Instruction]
+  {
+    var sample = method.instructionsToAssess(in: iteration, pools: pools)
+    try await teacher.replaceRetractedAnswers(to: sample)
+    if scores != .agreement, var remaining = try allowance.assessments(in: iteration, pools) {
+      sample = try sample.prefix { instruction in
+        if try answerForJudge(to: instruction) != nil { remaining -= 1 }
+        return remaining >= 0
+      }
+    }
+    return sample.sorted { $0.id < $1.id }
+  }
+
+  /// The teacher's answer; nil if it has none, or if the judge is not asked about such an answer.
+  private func answerForJudge(to instruction: Instruction) throws -> String? {
+    guard let answer = try teacher.storedAnswer(to: instruction) else { return nil }
+    return needsJudge(TeacherAnswer(answer, to: instruction.text)) ? answer : nil
+  }
+
+  private func needsJudge(_ answer: TeacherAnswer) -> Bool {
+    method.judgedAnswers == .all || !answer.isShort
+  }
+
   /// Nil if either model has no answer.
   private func pair(of instruction: Instruction?, with student: GenerationResult?) throws
     -> AnswerPair?
   {
-    guard let instruction, let student else { return nil }
+    guard let instruction, student != nil else { return nil }
     guard let teacherAnswer = try teacher.storedAnswer(to: instruction) else { return nil }
-    return AnswerPair(instruction, teacher: teacherAnswer, student: student.text)
+    return AnswerPair(instruction, teacher: teacherAnswer, student: student.answer)
   }
 
-  /// Compares the answers by their words if they are the same, or if the run has no judge.
+  /// Compares the answers by their words if they are short or the same, or if the run has no judge.
   ///
   /// - Returns: nil if the judge has to be asked.
   private func assessmentWithoutJudge(of pair: AnswerPair, scores: ScoreSource) -> Assessment? {
-    guard scores == .agreement || similarity(of: pair.student, to: pair.teacher) == 1 else {
-      return nil
-    }
-    let wordScores = agreementScores(teacher: pair.teacher, student: pair.student)
+    let reference = TeacherAnswer(pair.teacher, to: pair.instruction.text)
+    let areSame = similarity(of: pair.student, to: pair.teacher) == 1
+    if scores != .agreement, needsJudge(reference), !areSame { return nil }
+    let wordScores = agreementScores(reference.agreement(of: pair.student))
     return assess(teacherFirst: wordScores, studentFirst: wordScores, threshold: method.threshold)
   }
 
@@ -109,17 +138,22 @@ struct Judge {
     let configured = inputs.settings.scores
     guard method.checksJudge, configured != .agreement else { return configured }
     let result = try await run.once(RunPhase.checkingJudge.name) {
+      guard try allowance.coversJudgeTrial(after: pools) else {
+        inputs.log.notice(
+          "max_teacher_requests leaves too little for a judge: answers are compared by their words")
+        return JudgeTrialResult(isUnaffordable: true)
+      }
       guard pools.cache.count >= JudgeTrial.pairsRange.lowerBound else { return JudgeTrialResult() }
       try await run.enter(.checkingJudge)
       return JudgeTrialResult(outcome: try await runTrial(JudgeTrial(configured), on: pools))
     }
-    return result.outcome?.used ?? configured
+    return result.scores(insteadOf: configured)
   }
 
   private func runTrial(_ trial: JudgeTrial, on pools: Pools) async throws -> JudgeTrial.Outcome? {
     try await teacher.replaceRetractedAnswers(to: pools.cache)
     let pairs = try JudgeTrial.pairs(
-      of: pools.cache, seed: method.seed, answer: teacher.storedAnswer)
+      of: pools.cache, seed: method.seed, answer: answerForJudge)
     var trial = trial
     while case let questions = trial.nextQuestions(pairs: pairs.count), !questions.isEmpty {
       let requests = Requests(.judgeTrial, for: questions, index: \.index) { [trial] question in
@@ -143,6 +177,13 @@ struct Judge {
 struct JudgeTrialResult: Codable {
   /// Nil if there were too few pairs to test the judge.
   var outcome: JudgeTrial.Outcome?
+  /// The limit on requests does not cover a judge.
+  var isUnaffordable = false
+
+  /// The source of scores that the run uses.
+  func scores(insteadOf configured: ScoreSource) -> ScoreSource {
+    isUnaffordable ? .agreement : outcome?.used ?? configured
+  }
 }
 
 extension JudgeTrialResult {
@@ -150,6 +191,7 @@ extension JudgeTrialResult {
   init(from decoder: any Decoder) throws {
     let container = try decoder.container(keyedBy: CodingKeys.self)
     outcome = try container.decodeIfPresent(JudgeTrial.Outcome.self, forKey: .outcome)
+    isUnaffordable = try container.decodeIfPresent(Bool.self, forKey: .isUnaffordable) ?? false
     guard let check = outcome?.check else { return }
     let counts = [check.pairs, check.agreed, check.tied, check.unread]
     guard counts.allSatisfy((0...JudgeTrial.pairsRange.upperBound).contains) else {

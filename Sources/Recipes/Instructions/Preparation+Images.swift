@@ -3,35 +3,48 @@ import ComdDistillation
 import ComdDomain
 import ComdSettings
 import ComdStore
+import Logging
 
 extension Preparation {
   /// With more new instructions than this, images are reused.
   private static let freshImagesMax = 50_000
 
-  /// Images for new instructions, in order of use: those of pretraining, or else those for which a
-  /// limit on requests allows no first instructions. None if new instructions reuse the images of
-  /// existing ones.
+  /// Images for new instructions, in order of use: those of pretraining or else, under a limit on
+  /// requests, those of the image folder. None if new instructions reuse the images of the pool.
   ///
-  /// - Parameter evaluationSets: their images must not appear in the training data.
-  func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest] {
-    guard settings.images == .fresh, settings.method.iterations > 1 else { return [] }
+  /// - Parameter evaluated: their images must not appear in the training data.
+  func freshImages(
+    for pool: [Instruction], _ requests: RequestPlan?, without evaluated: [EvaluationQuestion]
+  ) throws -> [Digest] {
+    let iterations = settings.method.iterations
+    let augments = requests.map { $0.augments && iterations > 0 } ?? (iterations > 1)
+    guard settings.images == .fresh, augments, pool.contains(where: { $0.images.count == 1 })
+    else { return [] }
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
     let names: ArraySlice<String>
     if settings.data.hasTextForPretraining {
       names = random.shuffled(pretrainingImages.sorted().map(\.text)).prefix(Self.freshImagesMax)
-    } else if let limit = settings.method.maxTeacherRequests,
-      settings.reading.instructionsPerImage != nil
-    {
-      let listing = try ImageListing(folder: settings.data.images)
-      names = random.shuffled(listing.images.map(\.text)).prefix(min(limit, Self.freshImagesMax))
+    } else if let requests, let listing = try? ImageListing(folder: settings.data.images) {
+      // The folder may have no images at all, if the instructions name theirs by absolute paths.
+      let others = listing.files - listing.images.count
+      if others > 0 { log.notice("\(others) files of the image folder are not supported images") }
+      let count = min(requests.total, Self.freshImagesMax)
+      names = random.shuffled(listing.images.map(\.text)).prefix(count)
     } else {
       return []
     }
-    var seen = Set(evaluationSets.flatMap(\.items).flatMap(\.images))
+
+    var seen = Set(evaluated.flatMap(\.images)).union(pool.lazy.flatMap(\.images))
     var images: [Digest] = []
-    try reader.forEachImage(of: Array(names), "reading images for new instructions") { _, found in
-      // Pretraining reports its unreadable images; here, the next image takes the place of one.
-      if let image = try? found.get(), seen.insert(image).inserted { images.append(image) }
+    var unreadable: [String] = []
+    try reader.forEachImage(of: Array(names), "reading images for new instructions") {
+      name, found in
+      guard let image = try? found.get() else { return unreadable.append(name) }
+      if seen.insert(image).inserted { images.append(image) }
+    }
+    // Pretraining reports its own unreadable images.
+    if let first = unreadable.min(), !settings.data.hasTextForPretraining {
+      log.warning("\(unreadable.count) unreadable images get no new instructions (first: \(first))")
     }
     return images
   }

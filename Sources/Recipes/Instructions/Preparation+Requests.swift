@@ -5,6 +5,7 @@ import ComdDomain
 import Logging
 import ComdSettings
 import ComdStore
+import ComdTasks
 
 extension Preparation {
   /// With fewer requests for each iteration, a run is refused.
@@ -58,7 +59,7 @@ extension Preparation {
     -> (first: [InstructionDraft], plan: RequestPlan)
   {
     settings.method.plan(requests, for: pool.map(InstructionDraft.init)) {
-      settings.answers == .references && $0.instruction.reference != nil
+      !settings.asksTeacher(about: $0.instruction)
     }
   }
 
@@ -71,12 +72,13 @@ extension Preparation {
   func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws -> Int {
     let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
     let first = firstInstructions ?? generated?.asked ?? 0
-    let left = limit - settings.spareTeacherRequests - first - evaluated
+    // One preview is planned for. Those with other options have used requests for nothing.
+    let answered = try store.ledger.totals()[.teacher]?.answers ?? 0
+    let wasted = try store.hasFixedInputs() ? 0 : max(0, answered - first - InputTrial.images)
+    let reserved = settings.spareTeacherRequests + settings.previewAnswers
+    let left = limit - reserved - wasted - first - evaluated
     let method = settings.method
-    let least =
-      method.paysJudge
-      ? method.requestsWithJudge(first: Self.perIterationMin)
-      : Self.perIterationMin * method.iterations
+    let least = Self.perIterationMin * method.iterations + method.requestsReservedForJudge
     let missing = least - left
     if missing <= 0 { return left }
     throw PreparationError.model(
@@ -92,7 +94,10 @@ extension Preparation {
   /// - Parameter evaluated: the items of the evaluation sets.
   func imagesWithinLimit(_ names: [String], perImage: Int, evaluated: Int) -> [String] {
     guard let limit = settings.method.maxTeacherRequests else { return names }
-    let left = limit - settings.spareTeacherRequests - evaluated
+    let reserved =
+      settings.spareTeacherRequests + settings.previewAnswers
+      + settings.method.requestsReservedForJudge
+    let left = limit - reserved - evaluated
     let share = left / max(1, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }

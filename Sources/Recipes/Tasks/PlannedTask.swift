@@ -25,7 +25,9 @@ struct PlannedTask: Sendable {
   var store: RunStore { inputs.store }
   var iterations: Int { max(1, settings.method.iterations) }
   /// The precision in which the student answers, which may be too low to train in.
-  var studentPrecision: Precision { options.studentPrecision ?? settings.models.student.precision }
+  var studentPrecision: Precision {
+    settings.answeringPrecision ?? settings.models.student.precision
+  }
   /// The prompt of a student that reads no text.
   var classifierPrompt: TaskPrompt { definition.prompt(in: nil, studentPrecision) }
 

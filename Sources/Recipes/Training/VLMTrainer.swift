@@ -61,7 +61,7 @@ struct VLMTrainer {
         let samples = try builder.samples(from: drafts, &skips)
         var arguments = settings.finetune.extended(
           to: settings.minSteps.finetune, samples: samples.count)
-        arguments.inferencePrecision = settings.task?.studentPrecision ?? .f32
+        arguments.inferencePrecision = settings.answeringPrecision ?? .f32
         if iteration == 1 {
           inputs.preparation.warnIfFew(fineTuningSteps: arguments.steps(samples: samples.count))
         }
@@ -105,7 +105,7 @@ extension RunInputs {
   ) -> TrainingPlan {
     var arguments = arguments
     arguments.seed = Seeds(run: settings.method.seed).training(id)
-    arguments.precision = settings.roles.student.precision
+    arguments.precision = settings.models.student.precision
     return TrainingPlan(
       training: id, model: student, dataset: dataset, arguments: arguments,
       stepsTotal: arguments.steps(samples: samples), checkpoint: nil)

@@ -110,6 +110,12 @@ struct ProposalCleaningTests {
     #expect(throws: ProposalRejection.empty) { try cleaned("A. iron\nB. gold") }
   }
 
+  @Test("may keep the format instruction of its source on a line of its own")
+  func formatInstruction() throws {
+    let text = try cleanProposal("Why?\n\nBe brief.", like: "Who?\nBe brief.", charactersMax: 40)
+    #expect(text == "Why?\nBe brief.")
+  }
+
   @Test("may have multi-line choices, each joined into one line")
   func longChoices() throws {
     let source = "Which closing is right?\nA. With love,\nAnn\nB. with love,\nAnn\nReply briefly."

@@ -17,8 +17,9 @@ struct BootstrappingTests {
         image: imageDigest($0.image), turn: 0, type: .detail, text: $0.text,
         isTruncated: $0.isTruncated)
     }
+    let method = Method(duplicates: .rougeL)
     #expect(
-      try admitFirstInstructions(replies, method: Method(), prompts: PromptSet()).map(\.description)
+      try admitFirstInstructions(replies, method: method, prompts: PromptSet()).map(\.description)
         == [
           "What is on the sign?", #"near-duplicate: "What is on the red sign?""#,
           "What is on the sign?", #"empty: " ""#, #"more than one line: "Why?\nBecause.""#,

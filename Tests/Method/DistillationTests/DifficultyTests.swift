@@ -49,13 +49,12 @@ struct DifficultyTests {
     #expect(easy.count == 3 * 1 + 3 * 3 + 1 * 5)
   }
 
-  @Test("without a judge is derived from the word overlap with the teacher's answer")
+  @Test("without a judge is derived from the agreement with the teacher's answer")
   func agreement() {
-    #expect(agreementScores(teacher: "a red cat", student: "A red cat.") == scores(10, 10))
-    #expect(agreementScores(teacher: "a red cat", student: "two dogs") == scores(10, 1))
-    #expect(agreementScores(teacher: "a red cat", student: "a red dog") == scores(10, 7))
-    #expect(agreementScores(teacher: "猫", student: " 猫") == scores(10, 10))
-    #expect(difficulty(agreementScores(teacher: "a", student: "b")) == 1)
+    #expect(agreementScores(1) == scores(10, 10))
+    #expect(agreementScores(0) == scores(10, 1))
+    #expect(agreementScores(2.0 / 3) == scores(10, 7))
+    #expect(difficulty(agreementScores(0)) == 1)
   }
 
   @Test("uses the means over both orders, and counts as difficult at or above the threshold")

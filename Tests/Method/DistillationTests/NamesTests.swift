@@ -10,6 +10,7 @@ struct NamesTests {
   @Test("differ for all job arrays, so that no result is taken for another request's")
   func arrays() {
     var arrays: [JobArray] = [.firstInstructions, .teacherAnswers, .imageAnswers, .judgeTrial]
+    arrays.append(.validationInstructions)
     for iteration in numbers {
       arrays.append(.studentAnswers(iteration: iteration))
       arrays.append(.candidates(iteration: iteration))

@@ -27,6 +27,7 @@ struct PromptTemplateTests {
       reason(.augmentor, "{image} {question} {task} {image}")
         == .repeated(.image, .augmentor))
     #expect(reason(.augmentor, " \n") == .empty(.augmentor))
+    #expect(reason(.augmentorList, "Write some.") == .missing(.questions, .augmentorList))
     #expect(reason(.captions, "\n \n") == .empty(.captions))
     #expect(reason(.tasks, "detail: in detail\nno colon") == .taskLine(2, "no colon"))
     #expect(reason(.system, "") == nil)
@@ -120,10 +121,10 @@ struct PromptSetTests {
     }
   }
 
-  @Test("for the augmentor have the source before the image, where small models copy it less")
+  @Test("for a small augmentor have the source before the image, where it is copied less")
   func sourceFirst() throws {
-    let parts = prompts.newInstruction(from: instruction(1, of: image, "Who runs?"), in: .vicunaV1)
-      .parts
+    let request = AugmentorRequest(like: instruction(1, of: image, "Who runs?"))
+    let parts = try PromptSet(preset: .smallTeacher).newInstructions(request, in: .vicunaV1).parts
     let place = try #require(parts.firstIndex(of: .image(image)))
     #expect(text(Prompt(Array(parts[..<place]))).contains("Who runs?"))
   }
@@ -136,7 +137,8 @@ struct PromptSetTests {
       let prompts = try PromptSet(replacing: [.system: "", .augmentor: text, .tasks: "k: K"])
       var instruction = instruction(1, "Q", type: InstructionType("k"))
       instruction.images = images
-      let parts = prompts.newInstruction(from: instruction, in: template).parts.map { part in
+      let request = AugmentorRequest(like: instruction)
+      let parts = prompts.newInstructions(request, in: template).parts.map { part in
         switch part {
         case .text(let text): text
         case .image: "#"
@@ -162,7 +164,8 @@ struct PromptSetTests {
       .augmentor: "{task} | {question}", .tasks: "detail: describe: all\n\n complex :reason ",
     ])
     func asked(_ type: InstructionType) -> String {
-      text(prompts.newInstruction(from: instruction(1, "Q", type: type), in: .plain))
+      let request = AugmentorRequest(like: instruction(1, "Q", type: type))
+      return text(prompts.newInstructions(request, in: .plain))
     }
     #expect(asked(.detail) == "describe: all | Q")
     #expect(asked(.complexReasoning) == "reason | Q")

@@ -41,7 +41,7 @@ struct RequestBuilderTests {
     let item = BootstrapPlan(images: [digest(9)], perImage: 2).items[1]
     let requests = [
       builder.teacherAnswer(to: question), judgment(builder),
-      builder.newInstruction(from: question, iteration: 2),
+      builder.newInstructions(AugmentorRequest(like: question), iteration: 2),
       builder.answer(of: student, to: question, iteration: 2), builder.firstInstruction(item),
     ]
     #expect(requests.map(\.model) == [1, 2, 3, 4, 1].map(digest))
@@ -51,11 +51,22 @@ struct RequestBuilderTests {
     let expected = [
       seeds.teacherAnswer(to: question.id),
       seeds.judgment(of: question.id, iteration: 2, order: .teacherFirst, attempt: 1),
-      seeds.newInstruction(from: question.id, iteration: 2),
+      seeds.newInstructions(7, iteration: 2),
       seeds.studentAnswer(to: question.id, iteration: 2),
       seeds.firstInstruction(about: digest(9), turn: 1),
     ]
     #expect(requests.map(\.sampling.seed) == expected)
+  }
+
+  @Test("for a list has one numbered line and one token limit for each source, and its own image")
+  func list() throws {
+    var list = AugmentorRequest(like: instruction(1, "Who?\nBe brief."))
+    list.sources.append(instruction(2, "Why?"))
+    list.images = [digest(9)]
+    let request = try builder().newInstructions(list, iteration: 1)
+    #expect(text(of: request).contains("\n1. Who? Be brief.\n2. Why?\n"))
+    #expect(request.sampling.maxTokens == 2 * 30)
+    #expect(request.prompt.images == [digest(9)])
   }
 
   @Test("is greedy if it measures the student's uncertainty")

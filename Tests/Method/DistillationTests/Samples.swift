@@ -21,6 +21,13 @@ func draft(
     lineage: .imported(record: text, turn: 0))
 }
 
+extension Method {
+  init(duplicates: DuplicateRule) {
+    self.init()
+    self.duplicates = duplicates
+  }
+}
+
 func scores(_ teacher: Double, _ student: Double) -> ScorePair {
   ScorePair(teacher: teacher, student: student)
 }

@@ -15,7 +15,7 @@ struct SeedsTests {
         let id = InstructionID(Int64(number))
         drawn.append(seeds.placement(id, iteration: iteration))
         drawn.append(seeds.studentAnswer(to: id, iteration: iteration))
-        drawn.append(seeds.newInstruction(from: id, iteration: iteration))
+        drawn.append(seeds.newInstructions(number, iteration: iteration))
         if iteration == 1 {
           drawn.append(seeds.teacherAnswer(to: id))
           drawn.append(seeds.captionInstruction(pair: number))
@@ -58,7 +58,7 @@ struct SeedsTests {
       seeds.judgment(of: id, iteration: 2, order: .studentFirst, attempt: 3)
         == draw("judgement, student first", iteration: 2, item: 17, attempt: 3))
     #expect(
-      seeds.newInstruction(from: id, iteration: 2)
+      seeds.newInstructions(17, iteration: 2)
         == draw("new instruction", iteration: 2, item: 17, attempt: 0))
     #expect(
       seeds.evaluation(set: 3, item: 17, iteration: 2)

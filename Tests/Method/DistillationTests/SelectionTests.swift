@@ -44,15 +44,14 @@ struct SelectionTests {
     if given > 100 { #expect(shares.first + later == 100 && shares.candidates >= later) }
   }
 
-  @Test("with a judge starts with as many instructions as it can judge and augment")
+  @Test("with a judge reserves requests for it, and starts with at most an equal share")
   func judged() {
     var method = Method(iterations: 2, minNewInstructions: 0, judgeAttempts: 1)
-    method.paysJudge = true
-    // The judge's trial 96; answers 167, judgements 334, new instructions and their answers 334;
-    // judgements of a tenth 66.
-    #expect(method.requestsWithJudge(first: 167) == 997)
+    method.judgedAnswers = .all
+    // The judge's trial, and 20 judgments in both orders after the last iteration.
+    #expect(method.requestsReservedForJudge == 96 + 40)
     let shares = RequestShares(1_000, given: 3_000, method: method)
-    #expect([shares.first, shares.perIteration, shares.candidates] == [167, 334, 0])
+    #expect([shares.first, shares.perIteration, shares.candidates] == [432, 432, 0])
     #expect(RequestShares(1_000, given: 50, method: method).first == 50)
   }
 

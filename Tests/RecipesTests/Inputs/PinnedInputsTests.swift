@@ -118,7 +118,7 @@ struct PinnedInputsTests {
   func chosenOnce() async throws {
     defer { cluster.remove() }
     let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
-      .replacing("captions: captions.json", with: "captions: captions.json, validation_size: 6")
+      .replacing("validation_size: 0", with: "validation_size: 6")
       .replacing("iterations: 1", with: "iterations: 2")
     try write(settings, "cluster.yaml")
     // Captions for all images, including those that must not be in the training data.
@@ -127,16 +127,16 @@ struct PinnedInputsTests {
     try write("[" + captions.joined(separator: ",") + "]", "captions.json")
 
     let run = try await start().run
-    let validation = try #require(run.plan.validation).items
-    let pool = run.firstPools.cache
+    let validation = run.plan.validation
+    let pool = run.importedPools.cache
     #expect(validation.count == 6 && pool.count == 18)
     #expect(Set(validation.flatMap(\.images)).isDisjoint(with: pool.flatMap(\.images)))
     let fresh = run.plan.freshImages
     let questions = validation + run.inputs.benchmarks.flatMap(\.questions.items)
-    let examined = Set(questions.flatMap(\.images))
-    #expect(fresh.count == names.count - examined.count && examined.isDisjoint(with: fresh))
+    let used = Set(questions.flatMap(\.images) + pool.flatMap(\.images))
+    #expect(fresh.count == names.count - used.count && used.isDisjoint(with: fresh))
     let resumed = try await start().run
     #expect(resumed.plan.validation == run.plan.validation && resumed.plan.freshImages == fresh)
-    #expect(resumed.firstPools == run.firstPools)
+    #expect(resumed.importedPools == run.importedPools)
   }
 }

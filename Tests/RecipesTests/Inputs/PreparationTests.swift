@@ -22,7 +22,7 @@ struct PreparationTests {
     for _ in 0..<2 {
       let preparation = try Preparation(settings, in: cluster.folder + "/run")
       defer { preparation.store.close() }
-      #expect(try await preparation.readAndFixInputs().firstPools.cache.count == 2)
+      #expect(try await preparation.readAndFixInputs().importedPools.cache.count == 2)
       #expect(preparation.progress.current == nil)
     }
   }

@@ -75,6 +75,9 @@ final class MemoryRun {
 
   func jobs(of array: JobArray) -> [Job] { events.jobs.filter { $0.label.array == array } }
 
+  /// The number of jobs of a role, including those whose results were in the ledger.
+  func count(of role: ModelRole) -> Int { events.jobs.count { $0.role == role } }
+
   private struct Killed: Error {}
 
   /// Does what one coordinator process does.
@@ -145,6 +148,7 @@ struct Outcome: Equatable {
   var judgeTrial: RunReport.JudgeTrial?
   var firstInstructions: RunReport.FirstInstructions?
   var verdict: Verdict?
+  var instructionVerdict: InstructionVerdict?
   var savedIteration: Int?
 
   fileprivate init(of store: RunStore, said: [String]) throws {
@@ -163,6 +167,7 @@ struct Outcome: Equatable {
     verdict = report.verdict
     // This command names the run's folder.
     verdict?.classifier?.rerun = ""
+    instructionVerdict = report.instructionVerdict
     savedIteration = report.student?.iteration
   }
 

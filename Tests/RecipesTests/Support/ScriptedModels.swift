@@ -63,6 +63,13 @@ extension Job {
     let words = (0..<2).map { _ in "word\(random.below(100_000))" }.joined(separator: " ")
     if role == .judge { return fairScores.description }
     if text.contains("yes or no") { return random.below(2) == 0 ? "yes" : "no" }
+    if role == .augmentor, text.contains("numbered list") {
+      let sources = text.split(separator: "\n").count { $0.first?.isNumber == true }
+      let items = (1...sources).map {
+        "\($0). Where word\(random.below(100_000)) word\(random.below(100_000))?"
+      }
+      return items.joined(separator: "\n")
+    }
     if text.contains("Write one question") { return "Where \(words)?" }
     return role == .teacher || random.below(3) == 0 ? "\(imageName) \(words)" : words
   }

@@ -18,14 +18,17 @@ final class TinyInputs: Sendable {
   /// Inputs for competitive distillation.
   ///
   /// - Parameters:
+  ///   - unusedImages: how many further images the folder has.
+  ///   - hasJudge: whether the judge is a model of its own.
   ///   - data: further keys of that section, each followed by a comma.
   ///   - method: the keys of that section.
   ///   - extra: further sections. `benchmark.jsonl` and `captions.json` may be named.
   convenience init(
-    instructions: Int, data: String = "", method: String = "iterations: 1", extra: String = ""
+    instructions: Int, unusedImages: Int = 0, hasJudge: Bool = false, data: String = "",
+    method: String = "iterations: 1", extra: String = ""
   ) throws {
     try self.init(
-      images: instructions, student: Self.vlm,
+      images: instructions + unusedImages, student: Self.vlm, hasJudge: hasJudge,
       """
       data: { \(data) instructions: own.json, images: own }
       method: { \(method) }
@@ -69,9 +72,7 @@ final class TinyInputs: Sendable {
 
   private static let vlm = "{ path: student, chat_template: plain }"
 
-  private init(images: Int, student: String, _ sections: String)
-    throws
-  {
+  private init(images: Int, student: String, hasJudge: Bool = false, _ sections: String) throws {
     let models = try TinyCluster(instructions: 2)
     func write(_ bytes: some Sequence<UInt8>, _ name: String) throws {
       try Data(bytes).write(to: URL(filePath: "\(models.folder)/\(name)"))
@@ -92,6 +93,7 @@ final class TinyInputs: Sendable {
       models:
         teacher: { path: teacher, chat_template: plain }
         student: \(student)
+        \(hasJudge ? "judge: " + Self.vlm : "")
       \(sections)
       """
     try write(config.utf8, "cluster.yaml")

@@ -8,14 +8,14 @@ struct RunCommand: AsyncParsableCommand {
     abstract: "Run distillation on this machine, with a coordinator and local workers.",
     discussion: """
       The coordinator and workers communicate over authenticated TCP, as in a cluster. To resume \
-      an interrupted run, rerun the same command with the same folder. A table of results per \
-      iteration is printed at the end. To add a worker mid-run, use the spare access file in \
-      keys/workers of the run's folder.
+      an interrupted run, rerun the same command with the same folder. To add a worker mid-run, \
+      use the spare access file in keys/workers of the run's folder.
 
       Without a config file, pass --teacher and --images. With --prompt, the student learns that \
       one task, and the run ends with a verdict on whether it can replace the teacher. Without it, \
-      pass --student too: the student learns to follow instructions, which the teacher generates \
-      unless you provide them.
+      the student learns to answer any question about such images, and the verdict shows its \
+      agreement with the teacher by skill. The teacher writes the questions; --instructions gives \
+      it examples.
 
       For choices, and for JSON whose fields are classes, the student is a classifier: a vision \
       encoder with a linear head for each field. With --results-from and without --teacher, a task \
@@ -24,8 +24,7 @@ struct RunCommand: AsyncParsableCommand {
       With --selection margin, the teacher answers the items on which the student is least sure. \
       It needs several --iterations, and more data than --max-teacher-requests covers. A \
       classifier does that by default, from 1,000 requests and four times as many images on; for \
-      a vision-language model, no gain has been shown. By default, the judge's scores only go into \
-      the report: choosing by them did not help. See docs/results.md.
+      a vision-language model, no gain has been shown. See docs/results.md.
 
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
@@ -33,8 +32,8 @@ struct RunCommand: AsyncParsableCommand {
         comd run --results-from runs/first --dir runs/second \\
           --student facebook/dinov2-small:126:4
         comd run --config cluster.yaml --dir runs/first --workers 3
-        comd run --student HuggingFaceTB/SmolVLM-256M-Instruct \\
-          --teacher http://gpu-box:8000/v1 --images photos
+        comd run --teacher http://gpu-box:8000/v1 --images photos \\
+          --instructions examples.jsonl
       """)
 
   @Option(help: "The run's config file.", completion: .file())
@@ -48,7 +47,7 @@ struct RunCommand: AsyncParsableCommand {
   var workers: Int?
   @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
   var threads: Int?
-  @Flag(help: "For a task: show the teacher's answers about 20 images and a forecast, and stop.")
+  @Flag(help: "Show the teacher's answers about a few images and a forecast, and stop.")
   var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
@@ -85,7 +84,8 @@ struct RunCommand: AsyncParsableCommand {
     let result = try await withDashboard(of: run, allowsOtherPort: true) {
       try await run.start(.processes(workers), threads: threads)
     }
-    try facts.show(result.report, or: resultText(result.report))
+    let report = result.report
+    try facts.show(report, or: verbosity.verbose ? reportText(report) : resultText(report))
   }
 }
 

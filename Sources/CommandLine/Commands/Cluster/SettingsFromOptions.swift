@@ -13,7 +13,8 @@ struct SettingsFromOptions: ParsableArguments {
     help: """
       The student: a model folder, GGUF file or Hub model ID. A vision encoder, also as \
       MODEL:PIXELS:LAYERS, becomes a classifier. With --prompt, the default is `auto`: the fastest \
-      classifier that is as good as the best or, for free text, \(TaskSettings.defaultStudent).
+      classifier that is as good as the best or, for free text, \(TaskSettings.defaultStudent), \
+      which is also the default without --prompt.
       """,
     completion: .file())
   var student: String?
@@ -37,13 +38,14 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "The most requests that the teacher gets in the whole run, with previews and retries "
-        + "(with --prompt, default: "
+        + "(default: \(RunOptions.defaultRequestsForInstructions); with --prompt, "
         + "\(TaskSettings.defaultMaxTeacherRequests); for `comd label`, no limit).",
       valueName: "count"))
   var maxTeacherRequests: Int?
   @Option(
     help: ArgumentHelp(
-      "Rounds of asking the teacher and fine-tuning (default: \(Method().iterations); with "
+      "Rounds of asking the teacher and fine-tuning (default: "
+        + "\(RunOptions.defaultIterationsForInstructions); with "
         + "--prompt, 1, or 4 for a classifier with many images).", valueName: "count"))
   var iterations: Int?
   @Option(
@@ -76,15 +78,20 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage: Int?
   @Option(
     help: ArgumentHelp(
-      "With --prompt: the longer side of the student's input, also like 512:padded or "
+      "Without --prompt: `paper` follows the paper's method, and `small-teacher` has prompts for a "
+        + "teacher of under a billion parameters.", valueName: "name"))
+  var preset: MethodPreset?
+  @Option(
+    help: ArgumentHelp(
+      "The longer side of the student's input, with --prompt also like 512:padded or "
         + "1024:trimmed, or `original` (default: chosen by measurement). A vision-language model "
         + "needs at least one tile.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
-      "The peak learning rate of fine-tuning (default: 2e-5; for a task 1e-3; 5e-5 if all weights "
-        + "are trained; 3e-5 for a classifier).",
+      "The peak learning rate of fine-tuning (default: 5e-4, or 2e-5 without LoRA; for a task "
+        + "1e-3, or 5e-5 without LoRA; 3e-5 for a classifier).",
       valueName: "rate"))
   var learningRate: Double?
   @Option(help: "The seed of the split, of training and of sampling (default: 1).")
@@ -132,6 +139,7 @@ struct SettingsFromOptions: ParsableArguments {
     options.instructions = instructions
     options.instructionsPerImage = instructionsPerImage
     options.finetunesEncoder = finetuneEncoder
+    options.preset = preset
     options.seed = seed
     options.imageOptions = asked.imageOptions
     options.target = target

@@ -38,12 +38,14 @@ struct ServerRequests: Encodable {
       ? inputs.questions * max(0, method.iterations - 1) : all - min(all, inputs.questions)
     let answers = all + inputs.validation + evaluated
     let first = inputs.firstInstructions ?? 0
-    let judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
+    let lists = (new + method.instructionsPerRequest - 1) / method.instructionsPerRequest
+    var judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
+    if let limit = method.maxTeacherRequests { judgements = min(judgements, limit - all - lists) }
     let limits = settings.maxTokens
     let asked: [(role: ModelRole, requests: Int, replyTokens: Int)] = [
       (.teacher, first + answers, first * limits.instruction + answers * limits.answer),
       (.judge, judgements, judgements * limits.judge),
-      (.augmentor, new, new * limits.instruction),
+      (.augmentor, lists, new * limits.instruction),
     ]
     return asked.compactMap { role, requests, replyTokens in
       let named = settings.model(of: role) == nil ? .teacher : role

@@ -8,7 +8,8 @@ public enum Record: Hashable, Sendable {
   case instructions([Instruction], iteration: Int)
   case trainingImages([TrainingImage])
   case assessment(of: InstructionID, iteration: Int, Assessment)
-  case proposal(from: InstructionID, iteration: Int, ProposalOutcome)
+  /// `number` distinguishes an iteration's proposals from the same source.
+  case proposal(from: InstructionID, iteration: Int, number: Int = 0, ProposalOutcome)
   case score(EvaluationScore)
 }
 
@@ -30,8 +31,8 @@ struct RecordWriter {
       }
     case .assessment(let instruction, let iteration, let assessment):
       try insert(into: "assessments", [instruction.number, iteration] + assessment.columns)
-    case .proposal(let source, let iteration, let outcome):
-      try insert(into: "proposals", [source.number, iteration] + outcome.columns)
+    case .proposal(let source, let iteration, let number, let outcome):
+      try insert(into: "proposals", [source.number, iteration, number] + outcome.columns)
     case .score(let score):
       let key: SQLValues = [score.iteration, score.set, score.subject]
       try insert(into: "evaluations", key + [score.items, score.correct, score.credits])

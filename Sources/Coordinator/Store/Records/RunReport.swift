@@ -187,6 +187,8 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var finished: Bool?
   /// For a task whose student has been evaluated.
   package var verdict: Verdict?
+  /// For a run with instructions and a validation set, once a student has been evaluated.
+  package var instructionVerdict: InstructionVerdict?
   package var firstInstructions: FirstInstructions?
   package var pretraining: Pretraining?
   package var judgeTrial: JudgeTrial?
@@ -229,7 +231,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
     case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions,
-      verdict, judgeTrial, formatVersion
+      verdict, instructionVerdict, judgeTrial, formatVersion
     case faultyWorkers = "wrongWorkers"
   }
 }

@@ -96,7 +96,7 @@ extension Database {
     }
     let candidates = try jobCount(of: .candidates(iteration: index))
     let augmentation = RunReport.Augmentation(
-      asked: try jobCount(of: .newInstructions(iteration: index)),
+      asked: try counted("SELECT count(*) FROM proposals WHERE iteration = ?"),
       accepted: try outcomes(.admitted),
       rejectedRougeL: try outcomes(.tooSimilar),
       rejectedEmpty: try outcomes(.empty),

@@ -1,0 +1,96 @@
+import ComdCoordinatorCore
+import ComdDomain
+import ComdRecipes
+import ComdSettings
+import ComdStore
+import ComdTasks
+import ComdTransformer
+
+// `resolution: auto` for a vision-language student: performs an `InputTrial` in this process.
+
+extension Run {
+  /// The run with the input that its student needs. The teacher's answers go into the ledger, so
+  /// the run does not ask for them again.
+  func choosingInput() async throws -> Run {
+    guard try measuresInput, let choice = try InputChoice(settings, reporter),
+      try choice.hasAlternatives
+    else { return self }
+    if let task = settings.task { return try await choosingInput(for: task, choice) }
+    return try await choosingInputForInstructions(choice)
+  }
+
+  private func choosingInput(for task: TaskSettings, _ choice: InputChoice) async throws -> Run {
+    let preview = try TaskPreview(
+      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
+      log: reporter.serviceLog("coordinator"))
+    let examples: InputChoice.Examples
+    do {
+      defer { preview.close() }
+      examples = try await choice.examples(of: task, from: preview)
+    }
+    return try applying(choice.trial(on: examples), of: choice) {
+      try studentSeconds($0, preview.split, like: examples.first.map(\.shape))
+    }
+  }
+
+  /// Only the side is chosen. Trimming and padding would change the positions and sizes that
+  /// instructions may ask about.
+  private func choosingInputForInstructions(_ choice: InputChoice) async throws -> Run {
+    let preview = try InstructionPreview(
+      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
+      log: reporter.serviceLog("coordinator"))
+    var answered: [InstructionPreview.Example] = []
+    do {
+      defer { preview.close() }
+      if preview.items.allSatisfy(\.images.isEmpty) { return self }
+      if choice.canAskTeacher { answered = try await preview.examples(settings, reporter).value }
+    } catch let shortage as MemoryShortage {
+      reporter.warning("the teacher cannot be loaded here: \(shortage)")
+    }
+    return try applying(choice.trial(on: choice.examples(from: answered)), of: choice) {
+      try RunForecast($0, preview, examples: answered).totalSeconds
+    }
+  }
+
+  /// - Parameter forecast: the student's time with the given settings, in seconds.
+  private func applying(
+    _ trial: InputTrial, of choice: InputChoice, forecast: (RunSettings) throws -> Double
+  ) throws -> Run {
+    let resolution = trial.chosen?.resolution ?? choice.unmeasuredResolution
+    var run = self
+    // The preview has imported the earlier run's results.
+    run.resultsFrom = nil
+    run.settings.studentResolution = resolution
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    try store.setFact(RunSettings.resolutionFact, resolution.description)
+    try store.setValue(inputTrialFact, trial)
+    try run.settings.applyStudentResolution(in: store)
+
+    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
+    let slowdown = trial.slowdown(from: operationsPerSecond(choice.precision))
+    let seconds = try slowdown * forecast(run.settings)
+    reporter.info(
+      "the student gets --resolution \(resolution); training and validating it takes up to roughly "
+        + "\(clock(seconds)) on this machine")
+    return run
+  }
+
+  /// Whether the input is still to be chosen, and the student's answers can tell which is best.
+  private var measuresInput: Bool {
+    get throws {
+      guard settings.studentResolution == .auto, settings.classifier == nil,
+        !settings.isExternal(.student), !settings.hasPretraining,
+        try !RunStore(reading: folder).hasStarted()
+      else { return false }
+      // The student of an earlier task has been trained for the input that it has.
+      return try TaskCard.read(inModel: settings.models.student.path) == nil
+    }
+  }
+}
+
+extension InputTrial.Input {
+  fileprivate var resolution: TaskSettings.Resolution {
+    .pixels(side, trims: trims == true, pads: pads)
+  }
+}

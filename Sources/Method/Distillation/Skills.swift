@@ -1,0 +1,41 @@
+import ComdDomain
+
+extension EvaluationQuestion {
+  /// The skill under which a verdict reports this question, such as `counting` or `color`.
+  ///
+  /// A task type of the user's own is the skill. Otherwise it follows from English keywords, as the
+  /// question types of VQA do (Antol et al. 2015), and is `other` without any.
+  public var skill: String {
+    if let type, ![.conversation, .detail, .complexReasoning].contains(type) { return type.name }
+    // A format instruction, such as "Answer with a number", usually follows the question.
+    let question = text.prefix { $0 != "?" }
+    let padded = " " + words(of: String(question)).joined(separator: " ") + " "
+    let match = skillKeywords.first { _, keywords in
+      keywords.split(separator: ",").contains { padded.contains(" \(trimmed($0)) ") }
+    }
+    return match?.skill ?? "other"
+  }
+}
+
+/// The first skill with a matching keyword wins: "How many cups are on the left?" is counting.
+private let skillKeywords: [(skill: String, keywords: String)] = [
+  ("description", "describe, description, caption, summarize"),
+  ("reasoning", "why, explain, infer, inferred, suggest, suggests, likely, might, purpose"),
+  ("counting", "how many, number of, count, more, fewer"),
+  ("color", "color, colors, colour, colours"),
+  ("reading", "written, printed, read, say, says, text, transcribe"),
+  (
+    "position",
+    """
+    where, left, right, top, bottom, above, below, under, behind, in front, next to, beside,
+    between, closest, nearest, leftmost, rightmost, topmost, bottommost
+    """
+  ),
+  (
+    "size and shape",
+    "size, shape, how big, larger, largest, bigger, biggest, smaller, smallest, taller, tallest"
+  ),
+  ("activity", "doing, happening, action, activity"),
+  ("recognition", "what, which, who, identify, name"),
+  ("presence", "is there, are there, any, see, show, contain, visible"),
+]

@@ -1,0 +1,103 @@
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import Logging
+
+/// What a run without a task decides when it starts, besides its first pool.
+struct InstructionPlan: Codable, Sendable {
+  /// Some of the user's instructions, on which no student is trained.
+  var validation: [EvaluationQuestion] = []
+  /// Images about which the augmentor writes further validation questions.
+  var validationImages: [Digest] = []
+  /// Images that no instruction uses yet, in the order in which new instructions take them.
+  var freshImages: [Digest] = []
+  /// Nil if the run has no limit on requests.
+  var requests: RequestPlan?
+  /// The requests with which a small first pool is completed.
+  var firstPoolRequests = 0
+
+  var completesFirstInstructions: Bool { firstPoolRequests > 0 || !validationImages.isEmpty }
+
+  /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
+  var isPlausible: Bool {
+    let counts = [requests?.total ?? 0, requests?.perIteration ?? 0, firstPoolRequests]
+    return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
+  }
+
+  /// The user's validation questions, and those that the augmentor has written so far.
+  func validationQuestions(in store: RunStore) throws -> [EvaluationQuestion] {
+    let augmented: [EvaluationQuestion]? = try store.decision(RunPhase.augmenting(0).name)
+    return validation + (augmented ?? [])
+  }
+}
+
+/// Reads the instructions file, and divides it under the limit on requests.
+func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan: InstructionPlan) {
+  let preparation = inputs.preparation
+  let imported = try preparation.readInstructions(for: inputs.models.prompted)
+  var pool = imported.instructions
+  try preparation.checkVision(inputs.models.prompted, asked: pool, [])
+
+  var plan = InstructionPlan()
+  plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
+  plan.requests = try preparation.requestPlan(
+    for: &pool, evaluated: inputs.benchmarkRequests + plan.validation.count)
+  preparation.logSelection(
+    of: plan.requests?.perIteration ?? 0, from: plan.requests?.candidates.count ?? 0)
+
+  let evaluated = inputs.benchmarks.flatMap(\.questions.items) + plan.validation
+  plan.freshImages = try preparation.freshImages(for: pool, plan.requests, without: evaluated)
+  plan.completeFirstInstructions(pool, inputs.settings)
+  if plan.requests != nil, !plan.freshImages.isEmpty {
+    inputs.log.notice(
+      """
+      the teacher will also be asked about up to \(plan.freshImages.count) images of \
+      \(inputs.settings.data.images) that no instruction names, and about \
+      \(plan.validationImages.count) more for validation; keep your test images in another folder
+      """)
+  }
+  inputs.preparation.warnOfUnusedSettings()
+  return (pool, plan)
+}
+
+extension Preparation {
+  /// A config file that comd has saved spells out values that otherwise follow from other keys.
+  fileprivate func warnOfUnusedSettings() {
+    if settings.judge != nil, settings.scores != .agreement, settings.method.judgedAnswers == .long
+    {
+      log.warning("models.judge gets no short answers; for those, set `method.judged_answers: all`")
+    }
+    if settings.hasOnlySingleAugmentorPrompt, settings.method.instructionsPerRequest > 1 {
+      log.warning("your augmentor.txt is not used for lists: set `instructions_per_request: 1`")
+    }
+  }
+}
+
+extension InstructionPlan {
+  /// If the user has few instructions, but more images and requests, the augmentor completes the
+  /// validation set, and then gives the first iteration as many requests as any other.
+  fileprivate mutating func completeFirstInstructions(
+    _ pool: [Instruction], _ settings: RunSettings
+  ) {
+    let method = settings.method
+    guard var total = requests?.total, !freshImages.isEmpty else { return }
+    let answers = pool.count(where: settings.asksTeacher)
+    let perImage = method.instructionsPerRequest
+
+    // Captioned images cannot validate a student that is pretrained on them.
+    let mayHoldOut = settings.data.validationSize == nil && !settings.hasPretraining
+    if mayHoldOut {
+      let missing = DataSettings.usefulValidationSize - validation.count
+      let affordable = (total - answers - method.requestsReservedForJudge) / 8
+      let images = max(0, min(min(missing, affordable) / perImage, freshImages.count / 5))
+      validationImages = freshImages.suffix(images)
+      freshImages.removeLast(images)
+      total -= images * (perImage + 1)
+      requests?.total = total
+    }
+
+    let unused = (total - method.requestsReservedForJudge) / method.iterations - answers
+    if 10 * unused > answers { firstPoolRequests = unused }
+  }
+}

@@ -1,0 +1,74 @@
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+
+/// What a limit on requests leaves for the judge and the augmentor in each iteration.
+///
+/// The remaining iterations share equally what has not been used. A request counts even if its
+/// result was in the ledger, and only finished phases count, so that a resumed run or one with
+/// `--results-from` decides the same. Each allowance is nil if the run has no limit.
+struct RequestAllowance {
+  let inputs: RunInputs
+  let plan: RequestPlan?
+
+  private var method: Method { inputs.settings.method }
+
+  /// Whether the judge's trial takes at most a quarter of the requests that the first iteration
+  /// has left. For a judge that the user has asked for, the requests are reserved.
+  func coversJudgeTrial(after pools: Pools) throws -> Bool {
+    guard let plan, method.judgedAnswers == .long else { return true }
+    let used = try answers(to: pools.cache) + jobs(.newInstructions(iteration: 0))
+    return plan.total - used >= 4 * method.requestsForJudgeTrial
+  }
+
+  /// How many instructions the judge may assess.
+  func assessments(in iteration: Int, _ pools: Pools) throws -> Int? {
+    guard let share = try share(after: iteration, pools) else { return nil }
+    let requests = iteration == method.iterations ? share : method.judgeShare(of: share)
+    return requests / method.requestsPerAssessment
+  }
+
+  /// The requests for writing an iteration's new instructions, and for answering them.
+  func augmentation(in iteration: Int, _ pools: Pools) throws -> Int? {
+    try share(after: iteration, pools).map { max(0, try $0 - judgments(in: iteration)) }
+  }
+
+  /// The requests that judge and augmentor have got before an iteration's fine-tuning.
+  func judgeAndAugmentorRequests(before iteration: Int) throws -> Int {
+    let trial = iteration > 1 ? try jobs(.judgeTrial) : 0
+    return try (0..<iteration).reduce(trial) { sum, earlier in
+      try sum + judgments(in: earlier) + jobs(.newInstructions(iteration: earlier))
+    }
+  }
+
+  /// The requests between this iteration's fine-tuning and the next one, or the end of the run.
+  private func share(after iteration: Int, _ pools: Pools) throws -> Int? {
+    guard let plan else { return nil }
+    var used = try answers(to: pools.cache) + judgeAndAugmentorRequests(before: iteration)
+    if iteration == 1 { used += try jobs(.judgeTrial) }
+    if iteration == method.iterations { return max(0, plan.total - used) }
+    let unreserved = plan.total - used - method.requestsForLastAssessment
+    return max(0, unreserved / (method.iterations - iteration))
+  }
+
+  private func answers(to instructions: [Instruction]) -> Int {
+    instructions.count(where: inputs.settings.asksTeacher)
+  }
+
+  /// Whether a judgment is retried can depend on the order of replies, so all attempts count.
+  private func judgments(in iteration: Int) throws -> Int {
+    let assessed = try jobs(.judgments(iteration: iteration, order: .teacherFirst, attempt: 1))
+    return assessed
+      * (plan == nil ? PresentationOrder.allCases.count : method.requestsPerAssessment)
+  }
+
+  private func jobs(_ array: JobArray) throws -> Int { try inputs.store.jobCount(of: array) }
+}
+
+extension RunSettings {
+  /// False if the student is trained on the instruction's own answer.
+  func asksTeacher(about instruction: Instruction) -> Bool {
+    answers == .teacher || instruction.reference == nil
+  }
+}

@@ -1,0 +1,98 @@
+import ComdDomain
+import ComdFormats
+import ComdStore
+import ComdTasks
+import Foundation
+import TestSupport
+import Testing
+
+@Suite("A run from options without a prompt", .timeLimit(.minutes(5)))
+final class InstructionRunTests {
+  private let trial: TaskTrial
+  private let server: ScriptedServer
+
+  init() async throws {
+    trial = try await TaskTrial(images: 1)
+    server = try ScriptedServer { _, body in
+      .json(completion(body.contains("Write one question") ? "What is it?" : "a red line"))
+    }
+  }
+
+  deinit { server.close() }
+
+  private func writeImages(_ count: Int) throws {
+    var random = SeededRandom(seed: 1)
+    for number in 0..<count {
+      let pixels = (0..<3 * 40 * 10).map { _ in UInt8(random.below(256)) }
+      let image = Image(width: 40, height: 10, pixels: pixels)
+      try trial.folder.write("lines/\(number).png", image.png())
+    }
+  }
+
+  /// Writes 50 images with one instruction each, and returns the options that name them.
+  private func writeInstructions() throws -> [String] {
+    try writeImages(50)
+    let records = (0..<50).map { #"{"image": "\#($0).png", "question": "What is <b>?"}"# }
+    return ["--instructions", try trial.folder.write("own.jsonl", records.joined(separator: "\n"))]
+  }
+
+  @discardableResult
+  private func run(_ options: [String], status: Int32 = 0) async throws
+    -> (output: String, log: String)
+  {
+    try await trial.comd(
+      "run", "--teacher", server.url, "--teacher-model", "m", "--images",
+      trial.folder.path("lines"), "--student", fixture("Transformer/smolvlm"), "--iterations", "1",
+      "--max-new-tokens", "4", "--workers", "1", "--dir", trial.folder.path("run"),
+      more: options, status: status)
+  }
+
+  @Test("previews the answers to the user's instructions, and does not ask for them again")
+  func previewWithInstructions() async throws {
+    let options = try writeInstructions()
+    let preview = try await run(options + ["--preview"]).output
+    #expect(preview.ranges(of: "a red line").count == 24 && server.questions.count == 24)
+    #expect(preview.contains("What is <b>?") && preview.contains("up to 2000 requests"))
+    let page = try trial.text("run/preview.html")
+    #expect(page.contains("What is &lt;b&gt;?") && page.contains("data:image/"))
+
+    // The options may change after a preview.
+    let changed = options + ["--max-teacher-requests", "100", "--resolution", "16"]
+    try await run(changed)
+    #expect(server.questions.count == 50)
+    #expect(try await run(changed + ["--preview"], status: 2).log.contains("has started"))
+  }
+
+  @Test("previews instructions that the teacher writes, and does not ask for them again")
+  func previewWithImagesOnly() async throws {
+    try writeImages(12)
+    let options = ["--instructions-per-image", "1", "--max-teacher-requests", "250"]
+    for _ in 0..<2 {
+      let preview = try await run(options + ["--preview"]).output
+      #expect(preview.ranges(of: "What is it?").count == 10 && preview.contains("a red line"))
+      #expect(server.firstRequests.count == 10 && server.questions.count == 20)
+    }
+    try await run(options)
+    #expect(server.firstRequests.count == 12)
+  }
+
+  @Test("measures the student's resolution once, without extra requests, and ends with a verdict")
+  func resolution() async throws {
+    let options = try writeInstructions()
+    let first = try await run(options)
+    let measured = try #require(try trial.report("run").instructionVerdict?.input)
+    let chosen = try #require(measured.chosen)
+    // A task would also try padding these images.
+    #expect(measured.inputs.map(\.name).starts(with: ["16", "32"]))
+    #expect(first.log.contains("the student gets --resolution \(chosen.name);"))
+    let processor = try ImageProcessor.find(in: trial.folder.path("run/student"))
+    #expect(processor?.resize == .longestEdge(chosen.side))
+    #expect(first.output.contains("10 validation questions") && !first.output.contains("kernels"))
+    let page = try trial.text("run/report.html")
+    #expect(page.contains("\(chosen.name) (chosen)"))
+
+    let again = try await run(options + ["--verbose"])
+    #expect(!again.log.contains("the student gets") && again.output.contains("kernels"))
+    #expect(server.questions.count == 50)
+  }
+}

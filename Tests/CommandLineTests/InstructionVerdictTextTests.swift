@@ -1,0 +1,90 @@
+import ComdDomain
+import ComdTasks
+import Foundation
+import TestSupport
+import Testing
+
+@testable import Comd
+@testable import ComdStore
+
+@Suite("The wording of a verdict on instructions")
+struct InstructionVerdictTextTests {
+  /// Questions about different images, all of which the student has learned, or has forgotten.
+  private func questions(_ count: Int, _ skill: String, learned: Bool, text: String = "words")
+    -> [InstructionVerdict.Question]
+  {
+    let credits: [Double] = learned ? [0, 1] : [1, 0]
+    return (0..<count).map { number in
+      InstructionVerdict.Question(
+        text: text, images: [Digest(words: (UInt64(number), UInt64(count), 0, 0))], skill: skill,
+        teacher: text, answers: credits.map { .init(text, agreement: $0) })
+    }
+  }
+
+  /// A report with timings, which has been written to JSON and read again.
+  private func report(_ questions: [InstructionVerdict.Question]) throws -> RunReport {
+    var report = try RunReport(json: Data(exampleReport.utf8), path: "report.json")
+    var cost = WorkCost()
+    cost.prefillSeconds = 123.4
+    report.costs = [RunReport.PhaseCost(phase: "answering 1", models: ["teacher": cost])]
+    report.instructionVerdict = InstructionVerdict(questions, requests: [0, 1_500], iteration: 1)
+    return try RunReport(json: RunReport.encoder().encode(report), path: "report.json")
+  }
+
+  @Test(
+    "begins with the outcome, which is inconclusive unless the interval excludes 0",
+    arguments: [
+      (20, true, "The student has improved."), (20, false, "The student has become worse"),
+      (2, true, "Inconclusive"), (2, false, "Inconclusive"),
+    ])
+  func headline(count: Int, learned: Bool, expected: String) throws {
+    let text = resultText(try report(questions(count, "color", learned: learned)))
+    #expect(text.hasPrefix(expected))
+    #expect(text.contains("worse") == expected.contains("worse"))
+  }
+
+  @Test("gives the agreement before and after, its interval, and the saved student's requests")
+  func numbers() throws {
+    let asked = questions(8, "color", learned: true) + questions(2, "color", learned: false)
+    let text = resultText(try report(asked))
+    #expect(text.contains("is 80.0 % (95 % interval 44 to 97), against 20.0 % before"))
+    #expect(text.contains(/1 \(saved\) +1,500 +80 % \(44 to 97\)/), "\(text)")
+    #expect(text.contains("10 validation questions about 10 images"))
+  }
+
+  @Test("names a skill as worse only if its interval excludes 0")
+  func skills() throws {
+    let report = try report(
+      questions(30, "color", learned: true) + questions(20, "counting", learned: false)
+        + questions(2, "reading", learned: false))
+    for text in [resultText(report), reportPage(report)] {
+      #expect(text.contains("It is better at: color. It is worse at: counting."))
+    }
+  }
+
+  @Test("leaves the timings to the full report and the page's appendix", arguments: [0, 20])
+  func timings(count: Int) throws {
+    let report = try report(questions(count, "color", learned: true))
+    let result = resultText(report)
+    #expect(result.contains("There is no verdict") == (count == 0))
+    #expect(result.contains("student: runs/demo/student"))
+    for detail in ["answering", "kernels", "1510 attempts"] {
+      #expect(reportText(report).contains(detail) && !result.contains(detail), "\(detail)")
+    }
+    let parts = reportPage(report).components(separatedBy: "<h1>Appendix</h1>")
+    #expect(parts.map { $0.contains("Time breakdown") } == [false, true])
+  }
+
+  @Test("shows examples with their images, and escapes what models and users have written")
+  func escaping() throws {
+    let hostile = "\"><script>\u{1b}[2J"
+    let report = try report(
+      questions(20, hostile, learned: true, text: hostile)
+        + questions(2, "color", learned: false, text: hostile))
+    let image = try Data(contentsOf: URL(filePath: fixture("Transformer/smolvlm/picture-0.png")))
+    let page = reportPage(report, image: { _ in Array(image) })
+    #expect(page.contains("&lt;script&gt;") && !page.contains("<script"))
+    #expect(page.ranges(of: "data:image/png;base64,").count == 8 + 2)
+    #expect(!resultText(report).unicodeScalars.contains("\u{1b}"))
+  }
+}

@@ -1,0 +1,82 @@
+import ComdDistillation
+import ComdSettings
+import TestSupport
+import Testing
+
+@Suite("The settings of a run with instructions")
+struct MethodSettingsTests {
+  private func read(_ method: String, in text: String = least) throws -> RunSettings {
+    try RunSettings.parse(text + "method: { \(method) }", file: "/there/cluster.yaml")
+  }
+
+  @Test("follow their preset", arguments: MethodPreset.allCases)
+  func presets(preset: MethodPreset) throws {
+    let settings = try read("preset: \(preset.rawValue)")
+    #expect(settings.method.instructionsPerRequest == (preset == .standard ? 4 : 1))
+    #expect(settings.method.judgedAnswers == (preset == .paper ? .all : .long))
+    #expect(settings.method.duplicates == (preset == .paper ? .rougeL : .contentWords))
+    let hasStandardPrompts = try settings.loadPrompts() == PromptSet()
+    #expect(hasStandardPrompts == (preset != .smallTeacher))
+  }
+
+  @Test(
+    "are the same after they are saved and read again", arguments: MethodPreset.allCases,
+    [
+      "", "max_teacher_requests: 500", "scores: agreement", "scores: written",
+      "images: fresh, instructions_per_request: 7, duplicates: content-words, sources: difficult",
+      "judged_answers: long, duplicates: rouge-l, sources: random",
+    ])
+  func roundTrip(preset: MethodPreset, keys: String) throws {
+    let settings = try read("preset: \(preset.rawValue), \(keys)")
+    #expect(try RunSettings.parse(settings.redacted, file: "/a.yaml") == settings)
+  }
+
+  @Test("have a resolution for the teacher and for the student, which are saved")
+  func resolutions() throws {
+    let text = least.replacing("path: t", with: "path: t, resolution: auto")
+      .replacing("path: s", with: "path: s, resolution: 512")
+    let saved = try RunSettings.parse(read("", in: text).redacted, file: "/a.yaml")
+    #expect(saved.models.teacher.resolution == .auto)
+    #expect(try read("").studentResolution == .original)
+    #expect(saved.studentResolution == .pixels(512))
+  }
+
+  @Test("send all answers to a judge that the user asks for, even under a limit")
+  func judge() throws {
+    let withJudge = least.replacing("data:", with: "  judge: { path: j }\ndata:")
+    let limited = try read("max_teacher_requests: 500", in: withJudge)
+    #expect(limited.method.judgedAnswers == .all && limited.scores == .expected)
+    #expect(try read("scores: written").method.judgedAnswers == .all)
+    #expect(try read("judged_answers: long", in: withJudge).method.judgedAnswers == .long)
+    #expect(try read("preset: paper, scores: agreement").method.requestsReservedForJudge == 0)
+  }
+
+  @Test("ask for no lists if the user has a prompt only for single instructions")
+  func ownPrompt() throws {
+    let folder = try TemporaryFolder()
+    let text = least + "prompts: \(folder.path)\n"
+    try folder.write("augmentor.txt", "{task} {question}")
+    #expect(try read("", in: text).method.instructionsPerRequest == 1)
+    #expect(try read("instructions_per_request: 3", in: text).method.instructionsPerRequest == 3)
+    let own = try PromptSet(replacing: [.augmentor: "{task} {question}"]).augmentor
+    #expect(try read("preset: small-teacher", in: text).loadPrompts().augmentor == own)
+
+    try folder.write("augmentor_list.txt", "{questions}")
+    #expect(try read("", in: text).method.instructionsPerRequest == 4)
+    withExtendedLifetime(folder) {}
+  }
+
+  @Test("allow no lists if new instructions are about the images of their sources")
+  func sameImages() throws {
+    #expect(try read("images: same").method.instructionsPerRequest == 1)
+    let found = problems(adding: "method: { images: same, instructions_per_request: 2 }")
+    #expect(found.map(\.key) == ["method.instructions_per_request"])
+  }
+
+  @Test(
+    "hold out a validation set from 50 instructions on",
+    arguments: [(49, 0), (50, 10), (1_000, 200), (4_000, 200), (6_000, 300), (80_000, 500)])
+  func validation(instructions: Int, expected: Int) throws {
+    #expect(try read("").data.validationSize(of: instructions) == expected)
+  }
+}
