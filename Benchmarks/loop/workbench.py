@@ -29,11 +29,11 @@ class Answer(NamedTuple):
 
 
 def normalized(answer):
-    """Ignores case, punctuation, articles, a plural's s, and whether a number is spelled out."""
+    """Ignores case, punctuation, articles, plurals, spelled-out numbers, and "half" or "side"."""
     return [
         str(NUMBER_WORDS.index(word)) if word in NUMBER_WORDS else word.removesuffix("s")
         for word in stand_in.words(answer)
-        if word not in ("a", "an", "the")
+        if word not in ("a", "an", "the", "half", "side")
     ]
 
 

@@ -34,9 +34,9 @@ extension InstructionVerdict {
     }
     return """
       <p class="summary"><b>\(escaped(headline))</b> \(escaped(findings.joined(separator: " ")))</p>
-      <section class="charts">
-      <div>\(htmlTable("Agreement with the teacher, by skill", skillTable))</div>\(chart)</section>
-      <p>\(escaped(remarks.joined(separator: " ")))</p>
+      \(htmlTable("Agreement with the teacher, by skill", skillTable))
+      <h2>Learning curve</h2>
+      <section class="charts">\(chart)<p>\(escaped(remarks.joined(separator: " ")))</p></section>
       \(section("What the student has learned", learned))
       \(section("Where it still disagrees", failures))
       \(input.map { htmlTable("The choice of the input", $0.table) } ?? "")
