@@ -6,4 +6,5 @@ comd="$1" photos=("$2"/*) work="$3"
 mkdir -p "$work/photos"
 cp "${photos[@]:500:60}" "$work/photos"
 "$comd" run --teacher HuggingFaceTB/SmolVLM-500M-Instruct --teacher-resolution 512 \
-  --images "$work/photos" --preset small-teacher --iterations 2 --max-new-tokens 64 --dir "$work/run"
+  --images "$work/photos" --preset small-teacher --iterations 2 --max-new-tokens 64 \
+  --resolution 512 --max-teacher-requests 300 --dir "$work/run"
