@@ -21,40 +21,49 @@ import summary
 import workbench
 
 # What each arm adds to the command line, and what it changes in the settings that follow from it.
-# The default's three iterations train on a third, two thirds and all of its answers, which are as
-# many tokens as two epochs of plain distillation.
+# The loop's three iterations train on a third, two thirds and all of its answers, which are as many
+# tokens as two epochs of plain distillation.
 ARMS = {
-    "default": ([], {}),
+    "loop": (["--iterations", 3], {}),
     "plain": (["--iterations", 1], {"finetune": {"num_train_epochs": 2}}),
-    "random-sources": ([], {"method": {"sources": "random"}}),
+    "random-sources": (["--iterations", 3], {"method": {"sources": "random"}}),
     "paper": (["--preset", "paper"], {}),
 }
 SEEDS = {
-    "annotated": {"default": [1, 2, 3], "plain": [1, 2, 3], "random-sources": [1], "paper": [1]},
-    "indoor": {"default": [1], "plain": [1]},
+    "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "random-sources": [1], "paper": [1]},
+    "indoor": {"loop": [1], "plain": [1]},
 }
 
 
-def train(bench, arm, seed, extra_options):
-    """Runs an arm, and returns its report."""
-    name = "-".join(str(part).strip("-") for part in [arm, seed, *extra_options])
-    options, changes = ARMS[arm]
+def run_name(key):
+    return f"{summary.name(key).replace(' ', '-')}-{key['seed']}"
+
+
+def train(bench, key):
+    """Runs an arm, unless it has finished before, and returns its report."""
+    name = run_name(key)
+    report = bench.work / name / "report.json"
+    if (bench.work / name / "student").exists():
+        return json.loads(report.read_text())
+
+    options, changes = ARMS[key["arm"]]
     instructions = bench.work / "starting-questions.json"
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [
         *("--teacher", workbench.URL, "--images", bench.images, "--instructions", instructions),
-        *("--seed", seed, *options, *extra_options),
+        *("--seed", key["seed"], "--resolution", workbench.RESOLUTION, *options),
     ]
-    if changes:
+    if changes or key["finetune"]:
         # A preview saves the settings that the options stand for.
         preview = bench.run(f"{name}-preview", *options, "--preview")
         settings = yaml.safe_load((preview / "cluster.yaml").read_text())
-        for section, values in changes.items():
+        for section, values in [*changes.items(), ("finetune", key["finetune"])]:
             settings[section] |= values
         config = bench.work / f"{name}.yaml"
         config.write_text(json.dumps(settings))
         options = ["--config", config]
-    return json.loads((bench.run(name, *options) / "report.json").read_text())
+    bench.run(name, *options)
+    return json.loads(report.read_text())
 
 
 def costs(report):
@@ -80,11 +89,11 @@ def grades(bench, student, questions, name):
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
-    report = train(bench, key["arm"], key["seed"], key["options"])
+    report = train(bench, key)
     verdict = report["instruction_verdict"]
     line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
-    name = f"{report['run']}-{key['questions']}"
-    return line | grades(bench, report["student"]["path"], questions, name)
+    student = bench.work / run_name(key) / "student"
+    return line | grades(bench, student, questions, f"{run_name(key)}-{key['questions']}")
 
 
 def require_frozen_questions(benchmark):
@@ -108,7 +117,9 @@ def parse_arguments():
     parser.add_argument("--arms", nargs="+", choices=ARMS, help="default: those of the benchmark")
     parser.add_argument("--seeds", nargs="+", type=int, help="default: those of each arm")
     parser.add_argument("--questions", choices=["test", "development"], default="test")
-    parser.add_argument("--options", type=str.split, default=[], help="more options of comd run")
+    parser.add_argument(
+        "--finetune", type=json.loads, default={}, help="other settings for fine-tuning, as JSON"
+    )
     parser.add_argument("--results", type=pathlib.Path, default=workbench.HERE / "results.jsonl")
     return parser.parse_args()
 
@@ -126,10 +137,10 @@ def main():
         return [line for line in lines if line | key == line]
 
     seeds = SEEDS[arguments.benchmark]
-    runs = [{"arm": "untrained", "seed": None, "options": []}]
+    runs = [{"arm": "untrained", "seed": None, "finetune": {}}]
     for arm in arguments.arms or seeds:
         for seed in arguments.seeds or seeds.get(arm, [1]):
-            runs.append({"arm": arm, "seed": seed, "options": arguments.options})
+            runs.append({"arm": arm, "seed": seed, "finetune": arguments.finetune})
     for run in runs:
         key = scope | run
         if not recorded(key):

@@ -8,7 +8,8 @@ RESAMPLES = 4000
 
 
 def name(line):
-    return " ".join([line["arm"], *line["options"]])
+    settings = [f"{key} {value}" for key, value in line["finetune"].items()]
+    return " ".join([line["arm"], *settings])
 
 
 def paired_difference(pairs, images):

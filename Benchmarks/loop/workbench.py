@@ -17,8 +17,10 @@ import stand_in
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
+RESOLUTION = 512  # one tile; all arms are given it, so that they differ only in their method
 PORT = 8106  # fixed, so that an interrupted run can resume
 URL = f"http://127.0.0.1:{PORT}/v1"
+SCIENCEQA_QUESTIONS = 300
 NUMBER_WORDS = ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
 
 
@@ -88,14 +90,14 @@ class Workbench:
                 (self.images / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(self.benchmark.images[name], self.images / name)
 
-    def call(self, *arguments):
-        subprocess.run([self.comd, *map(str, arguments)], check=True)
+    def call(self, *arguments, stdout=None):
+        return subprocess.run([self.comd, *map(str, arguments)], check=True, stdout=stdout).stdout
 
     def untrained_student(self):
         """The published student, which sees each image as one tile."""
         folder = self.work / "untrained"
         if not folder.exists():
-            self.call("model", "convert", STUDENT, "--image-side", 512, "--out", folder)
+            self.call("model", "convert", STUDENT, "--image-side", RESOLUTION, "--out", folder)
         return folder
 
     def truth(self, question):
@@ -142,6 +144,17 @@ class Workbench:
             is_correct = matches(reply["answer"], self.truth(question))
             answers.append(Answer(question, is_correct, reply["logprob"]))
         return answers
+
+    def grade_scienceqa(self, student, dataset, name):
+        """The student's accuracy on the first questions of ScienceQA's test set, by its replies."""
+        output = self.call(
+            *("eval", "scienceqa", "--data", dataset, "--limit", SCIENCEQA_QUESTIONS, "--json"),
+            *("--model", student, "--precision", "w8a8", "--max-new-tokens", 12),
+            *("--features", self.features, "--answers", self.work / "answers" / f"{name}-science"),
+            stdout=subprocess.PIPE,
+        )
+        scores = {score["scored_by"]: score for score in map(json.loads, output.splitlines())}
+        return {key: scores["reply"][key] for key in ("accuracy", "interval", "unreadable")}
 
     @contextlib.contextmanager
     def _sharing_features(self, run_folder):
