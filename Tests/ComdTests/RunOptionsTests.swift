@@ -1,4 +1,5 @@
 import ComdDistillation
+import ComdDomain
 import ComdSettings
 import ComdTasks
 import Foundation
@@ -122,6 +123,18 @@ struct RunOptionsTests {
         $0.preset = preset
       }
     }
+  }
+
+  @Test(
+    "give a small run two epochs if it has only one iteration",
+    arguments: [(1, 2_000, 2), (3, 2_000, 1), (1, 10_000, 1)])
+  func epochs(iterations: Int, requests: Int, expected: Int) throws {
+    var options = RunOptions(teacher: Teacher(model), images: "/photos")
+    options.student = model
+    options.iterations = iterations
+    options.maxTeacherRequests = requests
+    let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+    #expect(settings.finetune.epochs == expected)
   }
 
   @Test("refuse a resolution that would shrink the student, and say what to do instead")

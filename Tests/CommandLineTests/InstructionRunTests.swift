@@ -76,6 +76,25 @@ final class InstructionRunTests {
     #expect(server.firstRequests.count == 12)
   }
 
+  @Test(
+    "says that validation images look like training images, unless all show different scenes",
+    arguments: [1, 5, 50])
+  func lookalikes(scenes: Int) async throws {
+    let options = try writeInstructions()
+    for number in 0..<50 {
+      var random = SeededRandom(seed: UInt64(number % scenes))
+      var pixels = (0..<3 * 40 * 10).map { _ in UInt8(random.below(256)) }
+      pixels[number] ^= 1
+      let image = Image(width: 40, height: 10, pixels: pixels)
+      try trial.folder.write("lines/\(number).png", image.png())
+    }
+    let (output, log) = try await run(options + ["--resolution", "16"])
+    let hasCopies = scenes < 50
+    #expect(try trial.report("run").instructionVerdict?.lookalikes == (hasCopies ? 10 : 0))
+    #expect(log.contains("look like training images") == hasCopies)
+    #expect(output.contains("look like training images") == hasCopies)
+  }
+
   @Test("measures the student's resolution once, without extra requests, and ends with a verdict")
   func resolution() async throws {
     let options = try writeInstructions()

@@ -186,6 +186,12 @@ struct ReportTests {
       sentences[1]
         == "The run took 1h01m, with 1h51m of compute on one worker and 1,234,567 "
         + "endpoint tokens, which cost 1.50.")
+
+    var withoutUsage = whole
+    withoutUsage.tokens = [
+      .init(role: "teacher", requests: 9, promptTokens: 0, replyTokens: 0, cost: nil)
+    ]
+    #expect(summary(of: withoutUsage)[1].hasSuffix("and 9 endpoint requests."))
   }
 
   @Test("escapes HTML tags in an instruction")

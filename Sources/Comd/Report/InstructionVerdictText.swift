@@ -72,6 +72,11 @@ extension InstructionVerdict {
     if unansweredQuestions > 0 {
       sentences.append("\(unansweredQuestions) more do not count, because a model gave no answer.")
     }
+    if let lookalikes, lookalikes > 0 {
+      sentences.append(
+        "At least \(lookalikes) of the validation images look like training images. If they are "
+          + "copies, or frames of one video, expect less agreement on new images.")
+    }
     if longAnswers > 0 {
       sentences.append(
         "\(longAnswers) of the teacher's answers are long. They are compared by their words "

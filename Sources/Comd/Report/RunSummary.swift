@@ -67,9 +67,12 @@ func costText(_ report: RunReport) -> String? {
     let all = tokens.reduce(0) { $0 + $1.promptTokens + $1.replyTokens }
     let prices = tokens.compactMap(\.cost)
     let which = prices.count == tokens.count ? "which" : "of which the priced ones"
-    parts.append(
-      "\(grouped(all)) endpoint tokens"
-        + (prices.isEmpty ? "" : String(format: ", \(which) cost %.2f", prices.reduce(0, +))))
+    // Some endpoints do not report their usage.
+    let requests = tokens.reduce(0) { $0 + $1.requests }
+    let usage =
+      all > 0 ? "\(grouped(all)) endpoint tokens" : "\(grouped(requests)) endpoint requests"
+    let cost = prices.isEmpty ? "" : String(format: ", \(which) cost %.2f", prices.reduce(0, +))
+    parts.append(usage + cost)
   }
   guard let first = parts.first else { return nil }
   return capitalized(first)

@@ -178,11 +178,12 @@ extension RunOptions {
       settings.finetune.batch = 4
       settings.finetune.virtualRanks = 2
       settings.minSteps.finetune = 15
+      // In several iterations, the student sees the earlier answers again anyway.
+      if iterations == 1, preset != .paper { settings.finetune.epochs = 2 }
     }
     guard try isLargeEnoughForLoRA(settings.models.student, saved: saved, reporter) else { return }
     settings.finetune.adapters = LoRAConfig()
     settings.finetune.learningRate = 5e-4
-    settings.finetune.projectorLearningRate = 5e-5
     settings.finetune.warmupRatio = 0.05
   }
 

@@ -129,6 +129,21 @@ public func folder(ofImage name: String) -> String {
   String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
 }
 
+/// Counts the images that look like one of `others`, by the rule of `Grouping.auto`: as a
+/// near-duplicate, or as another frame of a video. The time is quadratic in the number of images.
+public func countLookalikes(
+  among images: [(name: String, thumbnail: Thumbnail)],
+  of others: [(name: String, thumbnail: Thumbnail)]
+) -> Int {
+  let groups = ImageGroups(others + images, .auto)
+  // The group that has most of the images has no name.
+  func group(of name: String) -> String? {
+    groups.lookalikes.contains(name) ? nil : groups.group(of: name)
+  }
+  let groupsOfOthers = Set(others.map { group(of: $0.name) })
+  return images.count { groupsOfOthers.contains(group(of: $0.name)) }
+}
+
 extension Grouping {
   /// The candidates that are new: the first of each group that has none of the known images.
   ///

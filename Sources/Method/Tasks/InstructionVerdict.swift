@@ -72,6 +72,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var longAnswers = 0
   /// How many of the questions the augmentor has written.
   public var augmentedQuestions = 0
+  /// How many validation images were found to look like training images: see `countLookalikes`.
+  public var lookalikes: Int?
   /// The saved student's agreement if it is not shown the images.
   public var withoutImages: Double?
   /// How the student's resolution was chosen.

@@ -10,6 +10,8 @@ struct InstructionPlan: Codable, Sendable {
   var validation: [EvaluationQuestion] = []
   /// Images about which the augmentor writes further validation questions.
   var validationImages: [Digest] = []
+  /// How many validation images were found to look like training images.
+  var lookalikes: Int?
   /// Images that no instruction uses yet, in the order in which new instructions take them.
   var freshImages: [Digest] = []
   /// Nil if the run has no limit on requests.
@@ -18,6 +20,9 @@ struct InstructionPlan: Codable, Sendable {
   var firstPoolRequests = 0
 
   var completesFirstInstructions: Bool { firstPoolRequests > 0 || !validationImages.isEmpty }
+
+  /// The images that may be trained on, besides those of the first pool.
+  var laterImages: [Digest] { freshImages + (requests?.candidates.flatMap(\.images) ?? []) }
 
   /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
   var isPlausible: Bool {
@@ -57,7 +62,10 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
       \(plan.validationImages.count) more for validation; keep your test images in another folder
       """)
   }
-  inputs.preparation.warnOfUnusedSettings()
+  plan.lookalikes = preparation.checkForLookalikes(
+    validation: plan.validation.flatMap(\.images) + plan.validationImages,
+    training: pool.flatMap(\.images) + plan.laterImages)
+  preparation.warnOfUnusedSettings()
   return (pool, plan)
 }
 

@@ -74,6 +74,7 @@ struct InstructionReport {
     verdict.unansweredQuestions = asked.count - graded.count
     verdict.longAnswers = graded.count { !$0.reference.isGradable }
     verdict.augmentedQuestions = graded.count { $0.item >= plan.validation.count }
+    verdict.lookalikes = plan.lookalikes
     verdict.input = try store.value(inputTrialFact)
     if verdict.images > 0 {
       let blind = try replies(of: .studentBlind, saved)

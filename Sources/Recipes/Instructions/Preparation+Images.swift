@@ -1,8 +1,12 @@
+import ComdCoordinatorRuntime
 import ComdDatasets
 import ComdDistillation
 import ComdDomain
+import ComdExecutors
+import ComdFormats
 import ComdSettings
 import ComdStore
+import ComdTasks
 import Logging
 
 extension Preparation {
@@ -62,5 +66,45 @@ extension Preparation {
       }
     }
     return names
+  }
+}
+
+// MARK: - Validation images that look like training images
+
+extension Preparation {
+  /// Of more training or validation images than this, a random sample is compared.
+  private static let comparedImagesMax = 1_000
+
+  /// Counts the validation images that look like training images, and warns of them. Only identical
+  /// files are kept on one side of the split, so a resized copy or the next frame may be on both.
+  func checkForLookalikes(validation: [Digest], training: [Digest]) -> Int {
+    // An image that most instructions share, such as a legend, is on both sides on purpose.
+    let heldOut = Set(validation).subtracting(training)
+    if heldOut.isEmpty { return 0 }
+    let count = countLookalikes(among: thumbnails(of: heldOut), of: thumbnails(of: Set(training)))
+    if count > 0 {
+      log.warning(
+        """
+        at least \(count) of the \(heldOut.count) validation images look like training images. \
+        If they are copies, or frames of one video, keep only one of each: they flatter the student
+        """)
+    }
+    return count
+  }
+
+  /// An image that can no longer be read is left out here, and reported by the phase that needs it.
+  private func thumbnails(of images: Set<Digest>) -> [(name: String, thumbnail: Thumbnail)] {
+    // The order of digests is as good as random.
+    let sample = Array(images.sorted().prefix(Self.comparedImagesMax))
+    progress.begin("comparing images", unit: "images", total: sample.count)
+    defer { progress.end() }
+    let thumbnails = concurrentMap(sample, chunk: 1) { [fileDigests, progress] image in
+      defer { progress.add(1) }
+      let name = fileDigests.path(of: image) ?? "\(image)"
+      let decoded = try? Image.decode(
+        fileDigests.content(of: image), name: name, downTo: Thumbnail.decodedSide)
+      return decoded.map { (name: name, thumbnail: Thumbnail($0.image)) }
+    }
+    return thumbnails.compactMap { $0 }
   }
 }
