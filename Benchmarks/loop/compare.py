@@ -22,10 +22,10 @@ import workbench
 
 # What each arm adds to the command line, and what it changes in the settings that follow from it.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
-# tokens as two epochs of plain distillation.
+# tokens as the two epochs of plain distillation.
 ARMS = {
     "loop": (["--iterations", 3], {}),
-    "plain": (["--iterations", 1], {"finetune": {"num_train_epochs": 2}}),
+    "plain": (["--iterations", 1], {}),
     "random-sources": (["--iterations", 3], {"method": {"sources": "random"}}),
     "paper": (["--preset", "paper"], {}),
 }
@@ -40,12 +40,8 @@ def run_name(key):
 
 
 def train(bench, key):
-    """Runs an arm, unless it has finished before, and returns its report."""
+    """Runs or resumes an arm, and returns its report."""
     name = run_name(key)
-    report = bench.work / name / "report.json"
-    if (bench.work / name / "student").exists():
-        return json.loads(report.read_text())
-
     options, changes = ARMS[key["arm"]]
     instructions = bench.work / "starting-questions.json"
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
@@ -62,8 +58,7 @@ def train(bench, key):
         config = bench.work / f"{name}.yaml"
         config.write_text(json.dumps(settings))
         options = ["--config", config]
-    bench.run(name, *options)
-    return json.loads(report.read_text())
+    return json.loads((bench.run(name, *options) / "report.json").read_text())
 
 
 def costs(report):
