@@ -37,8 +37,14 @@ def paired_difference(pairs, images):
     return mean(distinct), quantiles[0], quantiles[-1]
 
 
-def row(line):
-    cells = [name(line), line["seed"] or "", f"{100 * line['accuracy']:.1f}"]
+def accuracy_with_interval(line, images):
+    all_wrong = "0" * len(images)
+    value, lower, upper = paired_difference([(line["correct"], all_wrong)], images)
+    return f"{100 * value:.1f} ({100 * lower:.1f} to {100 * upper:.1f})"
+
+
+def row(line, images):
+    cells = [name(line), line["seed"] or "", accuracy_with_interval(line, images)]
     if "verdict" not in line:
         return cells + [""] * 5
     value, lower, upper = (
@@ -66,7 +72,8 @@ def comparisons(lines, images):
 def text(lines, images):
     header = ["arm", "seed", "accuracy (%)", "verdict (%)", "requests", "training answers"]
     header += ["training tokens", "minutes"]
-    rows = [header, ["---"] * len(header), *map(row, lines)]
+    by_arm = sorted(lines, key=lambda line: ("verdict" in line, name(line), line["seed"]))
+    rows = [header, ["---"] * len(header), *(row(line, images) for line in by_arm)]
     table = ["| " + " | ".join(map(str, cells)) + " |" for cells in rows]
     note = "A stand-in server played teacher, judge and augmentor."
     return "\n".join([*table, "", *comparisons(lines, images), note])
@@ -75,6 +82,7 @@ def text(lines, images):
 def plot(lines, path):
     from matplotlib import pyplot
 
+    pyplot.rcParams["svg.fonttype"] = "none"
     figure, axes = pyplot.subplots(figsize=(7, 4), layout="constrained")
     colors = {}
     for line in lines:
@@ -89,4 +97,4 @@ def plot(lines, path):
     axes.set_ylabel("accuracy (%)")
     axes.set_title(f"Circles: {lines[0]['questions']} questions. Dotted: a run's validation set.")
     axes.legend()
-    figure.savefig(path)
+    figure.savefig(path, metadata={"Creator": "Benchmarks/loop/compare.py", "Date": None})
