@@ -23,11 +23,13 @@ import workbench
 # What each arm adds to the command line, and what it changes in the settings that follow from it.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
 # tokens as the two epochs of plain distillation.
+# Plain distillation is the default. The others are given the resolution that it measures.
+ONE_TILE = ["--resolution", workbench.RESOLUTION]
 ARMS = {
-    "loop": (["--iterations", 3], {}),
-    "plain": (["--iterations", 1], {}),
-    "random-sources": (["--iterations", 3], {"method": {"sources": "random"}}),
-    "paper": (["--preset", "paper"], {}),
+    "plain": ([], {}),
+    "loop": ([*ONE_TILE, "--iterations", 3], {}),
+    "random-sources": ([*ONE_TILE, "--iterations", 3], {"method": {"sources": "random"}}),
+    "paper": ([*ONE_TILE, "--preset", "paper"], {}),
 }
 SEEDS = {
     "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "random-sources": [1], "paper": [1]},
@@ -47,7 +49,7 @@ def train(bench, key):
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [
         *("--teacher", workbench.URL, "--images", bench.images, "--instructions", instructions),
-        *("--seed", key["seed"], "--resolution", workbench.RESOLUTION, *options),
+        *("--seed", key["seed"], *options),
     ]
     if changes or key["finetune"]:
         # A preview saves the settings that the options stand for.

@@ -17,7 +17,7 @@ import stand_in
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
-RESOLUTION = 512  # one tile; all arms are given it, so that they differ only in their method
+RESOLUTION = 512  # one tile
 PORT = 8106  # fixed, so that an interrupted run can resume
 URL = f"http://127.0.0.1:{PORT}/v1"
 SCIENCEQA_QUESTIONS = 300

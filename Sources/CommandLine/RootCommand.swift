@@ -18,6 +18,9 @@ package struct RootCommand: AsyncParsableCommand {
         comd label --teacher URL --images photos --prompt "Material?" \\
           --choices glass,paper --out labels.jsonl
 
+      Train a student that answers any question about your kind of images:
+        comd run --teacher URL --images photos
+
       Run competitive distillation, with a judge and an augmentor, on one machine or many:
         comd init --dir cluster --workers 2
         comd run --config cluster/cluster.yaml --dir runs/first --workers 2

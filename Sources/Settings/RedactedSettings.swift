@@ -24,7 +24,7 @@ extension RunSettings {
     }
     if let task { lines.append("task: " + text(of: task)) }
     lines.append("data: " + dataText)
-    lines.append("method: " + mapping(methodMembers + (task == nil ? competitiveMembers : [])))
+    lines.append("method: " + methodText)
     lines += ["filters:"] + filters.lines(commented: false)
     lines.append("max_new_tokens: " + mapping(maxTokens.members))
     lines += ["pretrain:", block(pretrain.members)]
@@ -145,6 +145,16 @@ extension RunSettings {
       ("image_roots", reading.imageRoots.isEmpty ? nil : list(reading.imageRoots)),
     ]
     return mapping(dataMembers(writingPaths: quoted) + unpinned)
+  }
+
+  /// The default keys for judging are omitted, because they would override what `models.judge`
+  /// implies if the user adds that to the file.
+  private var methodText: String {
+    guard task == nil else { return mapping(methodMembers) }
+    let judgesByDefault =
+      judge == nil && preset != .paper && scores == .expected && method.judgedAnswers == .long
+    let omitted = judgesByDefault ? ["scores", "judged_answers"] : []
+    return mapping(methodMembers + competitiveMembers.filter { !omitted.contains($0.key) })
   }
 }
 

@@ -126,15 +126,25 @@ struct RunOptionsTests {
   }
 
   @Test(
-    "give a small run two epochs if it has only one iteration",
-    arguments: [(1, 2_000, 2), (3, 2_000, 1), (1, 10_000, 1)])
-  func epochs(iterations: Int, requests: Int, expected: Int) throws {
+    "give a small run two epochs if it has only one iteration, as by default",
+    arguments: [(Int?.none, 2_000, 2), (1, 2_000, 2), (3, 2_000, 1), (1, 10_000, 1)])
+  func epochs(iterations: Int?, requests: Int, expected: Int) throws {
     var options = RunOptions(teacher: Teacher(model), images: "/photos")
     options.student = model
     options.iterations = iterations
     options.maxTeacherRequests = requests
     let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
     #expect(settings.finetune.epochs == expected)
+  }
+
+  @Test("are saved as a config file in which a judge that the user adds is used")
+  func addedJudge() throws {
+    var options = RunOptions(teacher: Teacher(model), images: "/photos")
+    options.student = model
+    let saved = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in }).redacted
+    let edited = saved.replacing("models:\n", with: "models:\n  judge: { path: \(model) }\n")
+    #expect(try RunSettings.parse(saved, file: "/a.yaml").method.requestsReservedForJudge == 0)
+    #expect(try RunSettings.parse(edited, file: "/a.yaml").method.requestsReservedForJudge > 0)
   }
 
   @Test("refuse a resolution that would shrink the student, and say what to do instead")

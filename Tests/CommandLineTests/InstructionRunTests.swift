@@ -20,6 +20,11 @@ final class InstructionRunTests {
 
   deinit { server.close() }
 
+  /// The requests to answer the user's instructions, without those that show them as examples.
+  private var answerRequests: Int {
+    server.questions.count { $0.contains("What is") && !$0.contains("tests the same skill") }
+  }
+
   private func writeImages(_ count: Int) throws {
     var random = SeededRandom(seed: 1)
     for number in 0..<count {
@@ -42,7 +47,7 @@ final class InstructionRunTests {
   {
     try await trial.comd(
       "run", "--teacher", server.url, "--teacher-model", "m", "--images",
-      trial.folder.path("lines"), "--student", fixture("Transformer/smolvlm"), "--iterations", "1",
+      trial.folder.path("lines"), "--student", fixture("Transformer/smolvlm"),
       "--max-new-tokens", "4", "--workers", "1", "--dir", trial.folder.path("run"),
       more: options, status: status)
   }
@@ -58,8 +63,10 @@ final class InstructionRunTests {
 
     // The options may change after a preview.
     let changed = options + ["--max-teacher-requests", "100", "--resolution", "16"]
-    try await run(changed)
-    #expect(server.questions.count == 50)
+    let log = try await run(changed).log
+    #expect(answerRequests == 50)
+    // This teacher writes no lists of new instructions.
+    #expect(log.contains("requests of the limit stay unused"))
     #expect(try await run(changed + ["--preview"], status: 2).log.contains("has started"))
   }
 
@@ -74,6 +81,14 @@ final class InstructionRunTests {
     }
     try await run(options)
     #expect(server.firstRequests.count == 12)
+  }
+
+  @Test("spends at most a third of its limit on first instructions that it writes one by one")
+  func firstInstructions() async throws {
+    try writeImages(100)
+    try await run(["--max-teacher-requests", "180", "--resolution", "16"])
+    // Their answers take as many requests again.
+    #expect((20...30).contains(server.firstRequests.count))
   }
 
   @Test(
@@ -112,6 +127,6 @@ final class InstructionRunTests {
 
     let again = try await run(options + ["--verbose"])
     #expect(!again.log.contains("the student gets") && again.output.contains("kernels"))
-    #expect(server.questions.count == 50)
+    #expect(answerRequests == 50)
   }
 }

@@ -174,12 +174,42 @@ struct RequestLimitTests {
     "that is low is not spent on a judge that the user has not asked for", arguments: [200, 500])
   func defaultJudge(limit: Int) async throws {
     let inputs = try TinyInputs(
-      instructions: 30, method: "iterations: 1, max_teacher_requests: \(limit)")
+      instructions: 30, method: "iterations: 2, max_teacher_requests: \(limit)")
     let run = try MemoryRun(inputs, Workers(answeringAtLength: { _ in true }))
-    #expect(try await run.finish().assessments.map(\.count) == [20])
+    #expect(try await run.finish().assessments.count == 2)
     let isLow = limit == 200
-    #expect(run.count(of: .judge) == (isLow ? 0 : 48 + 40))
+    #expect(run.jobs(of: .judgeTrial).count == (isLow ? 0 : 48))
+    #expect(run.judged(in: 1, .teacherFirst).isEmpty == isLow)
     #expect(run.said.lines.contains { $0.contains("too little for a judge") } == isLow)
+  }
+}
+
+@Suite("Plain distillation, which is one iteration under a limit on requests")
+struct PlainDistillationTests {
+  private let method = "iterations: 1, max_teacher_requests: 500"
+
+  @Test("asks more about its images if none is unused")
+  func smallFolder() async throws {
+    let run = try MemoryRun(TinyInputs(instructions: 50, method: method))
+    // Each of 40 training images gets a list of 4, and 10 instructions are for validation.
+    #expect(try await run.finish().cachePool.count == 40 + 160)
+    #expect(run.paidRequests == 250)
+  }
+
+  @Test("pays a judge only if the user has configured one", arguments: [false, true])
+  func judge(hasJudge: Bool) async throws {
+    let inputs = try TinyInputs(instructions: 30, hasJudge: hasJudge, method: method)
+    let run = try MemoryRun(inputs, Workers(answeringAtLength: { _ in true }))
+    try await run.finish()
+    #expect(run.count(of: .judge) == (hasJudge ? 48 + 40 : 0))
+  }
+
+  @Test("warns at its start if it will have no verdict", arguments: [0, 20])
+  func noVerdict(unusedImages: Int) async throws {
+    let run = try MemoryRun(TinyInputs(instructions: 8, unusedImages: unusedImages, method: method))
+    let hasVerdict = try await run.finish().instructionVerdict != nil
+    #expect(hasVerdict == (unusedImages > 0))
+    #expect(run.said.lines.contains { $0.contains("will have no verdict") } == !hasVerdict)
   }
 }
 

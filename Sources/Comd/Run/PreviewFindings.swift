@@ -62,7 +62,9 @@ struct PreviewFindings: Encodable {
     if let teacherTokens { teacher += " and \(grouped(teacherTokens)) tokens" }
     if let cost = teacherCost {
       teacher += String(format: ", and cost about %.2f", cost)
-      if let budget = settings.budget, cost > budget { teacher += ", which is over the budget" }
+      if let budget = settings.budget, cost > budget {
+        teacher += ", which is over the budget: raise it, or lower --max-teacher-requests"
+      }
     } else if teacherTokens != nil {
       teacher += " (--teacher-price gives their cost)"
     }

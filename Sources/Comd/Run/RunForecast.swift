@@ -162,10 +162,11 @@ extension RunForecast {
 
   private var timeSentence: String {
     let hours = totalSeconds / Self.secondsPerHour
+    let iterations =
+      instructionCounts.count == 1 ? "one iteration" : "\(instructionCounts.count) iterations"
     let sentence =
-      "\(instructionCounts.count) iterations with \(instructionCounts.last ?? 0) instructions "
-      + "in all take roughly \(short(hours)) hours on this machine; "
-      + "`comd data check` measures it"
+      "\(instructionCounts.last ?? 0) instructions in \(iterations) take roughly "
+      + "\(short(hours)) hours on this machine; `comd data check` measures it"
     return generatesInstructions ? sentence : "for example, " + sentence
   }
 

@@ -73,10 +73,13 @@ extension RunOptions {
     if requested.isLabeling {
       message += ". To resume it, pass its options"
     } else {
-      message += ". To resume the run, pass `--config \(path)`"
+      message += ". To resume the run, pass `--config \(path) --dir \(folder)`"
     }
     if requested.task != nil {
       message += ". To train the next student with its answers and its validation set, add "
+      message += "`--results-from \(folder)` and another --dir"
+    } else {
+      message += ". To start another run that pays for no request twice, add "
       message += "`--results-from \(folder)` and another --dir"
     }
     return message

@@ -179,7 +179,8 @@ extension RunOptions {
       settings.finetune.virtualRanks = 2
       settings.minSteps.finetune = 15
       // In several iterations, the student sees the earlier answers again anyway.
-      if iterations == 1, preset != .paper { settings.finetune.epochs = 2 }
+      let trainsOnce = (iterations ?? settings.method.iterations) == 1
+      if trainsOnce, preset != .paper { settings.finetune.epochs = 2 }
     }
     guard try isLargeEnoughForLoRA(settings.models.student, saved: saved, reporter) else { return }
     settings.finetune.adapters = LoRAConfig()

@@ -69,8 +69,9 @@ public struct RunOptions: Hashable, Sendable {
   public static let defaultInstructionsPerImage = 3
   /// The default of `maxTeacherRequests` without a prompt.
   public static let defaultRequestsForInstructions = 2_000
-  /// The default of `iterations` without a prompt. The paper has four.
-  public static let defaultIterationsForInstructions = 3
+  /// The default of `iterations` without a prompt, which is plain distillation. At the same number
+  /// of requests, more iterations were no more accurate: see docs/results.md. The paper has four.
+  public static let defaultIterationsForInstructions = 1
 
   public init(teacher: Teacher, images: String, prompt: String? = nil, choices: [String]? = nil) {
     self.teacher = teacher

@@ -33,9 +33,17 @@ package struct ModelServices: Sendable {
   ) throws {
     self.image = image
     for role in ModelRole.allCases {
-      guard let endpoint = settings.endpoints[role],
-        !services.contains(where: { $0.model == endpoint.digest })
-      else { continue }
+      guard let endpoint = settings.endpoints[role] else { continue }
+      if let shared = services.first(where: { $0.model == endpoint.digest }) {
+        if settings.endpoints[shared.role]?.url != endpoint.url {
+          log.warning(
+            """
+            the \(role.rawValue)'s requests go to the \(shared.role.rawValue)'s URL, because both \
+            name the same model; if the models differ, serve them under different names
+            """)
+        }
+        continue
+      }
       do {
         let client = try budget.client(of: endpoint, as: role) {
           log.warning("\(role.rawValue): \($0)")

@@ -43,7 +43,7 @@ extension ChatClient: Backend {
     if isValid, !refuses, !trimmed(text).isEmpty { return nil }
     return "\(address): the reply \(String(text.prefix(100)).debugDescription) is "
       + (refuses ? "a refusal: " : "not a valid answer: ")
-      + (result.stop.isTruncated ? "raise --max-new-tokens" : "change --prompt or the model")
+      + (result.stop.isTruncated ? "raise --max-new-tokens" : "change the prompt or the model")
   }
 
   private func outcome(of reply: ChatReply, to request: GenerationRequest, _ images: [InputImage])

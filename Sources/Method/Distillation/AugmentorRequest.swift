@@ -90,9 +90,14 @@ extension Method {
       return singleRequests(from: sources, fresh: fresh, pools: pools, limit: limit, seed: seed)
     }
     let images = imagesByUse(fresh: fresh, in: pools, seed: seed)
-    // A small folder would otherwise get as many instructions as the limit allows.
-    let sourcesMax = max(pools.cache.count, images.count * instructionsPerRequest)
+    let sourcesMax = newInstructionsMax(pool: pools.cache.count, images: images.count)
     return listRequests(from: sources.prefix(sourcesMax), about: images, limit: limit)
+  }
+
+  /// The most instructions that one phase adds to a pool of this size: one list about each image,
+  /// or as many as the pool has. A small folder would otherwise get as many as the limit allows.
+  public func newInstructionsMax(pool: Int, images: Int) -> Int {
+    max(pool, images * instructionsPerRequest)
   }
 
   /// The requests for instructions about these images, like random ones of `examples`.

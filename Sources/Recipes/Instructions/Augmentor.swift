@@ -73,6 +73,9 @@ struct Augmentor {
       records(of: decisions, iteration: iteration)
         + [.instructions(Array(next.tuning), iteration: iteration + 1)])
     await warn(unusable: decisions.count - next.tuning.count, of: decisions.count)
+    if let limit, method.iterations == 1 {
+      await report(unused: limit - requests.count - next.tuning.count, of: limit)
+    }
     return true
   }
 
@@ -124,13 +127,27 @@ struct Augmentor {
     }
   }
 
+  /// A run with several iterations passes unused requests on to the next one instead.
+  private func report(unused: Int, of limit: Int) async {
+    guard 4 * unused > limit else { return }
+    await run.show(
+      .notice(
+        "\(unused) requests of the limit stay unused, because the augmentor has written too few "
+          + "instructions: more images, or more --iterations, would use them"))
+  }
+
   private func warn(unusable: Int, of proposals: Int, _ consequence: String = "") async {
     guard unusable >= 10, 2 * unusable > proposals else { return }
-    let preset = inputs.settings.preset == .standard ? "`--preset small-teacher`, " : ""
+    var remedies = ["a stronger `models.augmentor`"]
+    if method.duplicates == .rougeL {
+      remedies.insert("`method.duplicates: content-words` for short questions", at: 0)
+    } else if inputs.settings.preset == .standard {
+      remedies.insert("`--preset small-teacher` for a very small model", at: 0)
+    }
     await run.show(
       .warning(
         "\(unusable) of the augmentor's \(proposals) instructions are missing, malformed or "
-          + "near-duplicates\(consequence). Try \(preset)a stronger `models.augmentor`, or your "
+          + "near-duplicates\(consequence). Try \(remedies.joined(separator: ", ")), or your "
           + "own augmentor.txt in the `prompts` folder"))
   }
 }

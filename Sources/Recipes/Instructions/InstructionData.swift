@@ -18,7 +18,9 @@ struct InstructionData {
   /// candidates to select from, or if the limit on requests leaves none for the augmentor.
   var augments: Bool {
     guard let requests = plan.requests else { return true }
-    return requests.augments || method.judgedAnswers == .all
+    // A single iteration has no use for difficulties, so it pays only a judge that was asked for.
+    let usesDifficulties = method.iterations > 1 || inputs.settings.judge != nil
+    return (requests.augments && usesDifficulties) || method.judgedAnswers == .all
   }
 
   var allowance: RequestAllowance { RequestAllowance(inputs: inputs, plan: plan.requests) }

@@ -54,14 +54,7 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
   let evaluated = inputs.benchmarks.flatMap(\.questions.items) + plan.validation
   plan.freshImages = try preparation.freshImages(for: pool, plan.requests, without: evaluated)
   plan.completeFirstInstructions(pool, inputs.settings)
-  if plan.requests != nil, !plan.freshImages.isEmpty {
-    inputs.log.notice(
-      """
-      the teacher will also be asked about up to \(plan.freshImages.count) images of \
-      \(inputs.settings.data.images) that no instruction names, and about \
-      \(plan.validationImages.count) more for validation; keep your test images in another folder
-      """)
-  }
+  preparation.announce(plan)
   plan.lookalikes = preparation.checkForLookalikes(
     validation: plan.validation.flatMap(\.images) + plan.validationImages,
     training: pool.flatMap(\.images) + plan.laterImages)
@@ -70,6 +63,26 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
 }
 
 extension Preparation {
+  /// Says what a user may not expect of a run with a limit on requests, before it pays for answers.
+  fileprivate func announce(_ plan: InstructionPlan) {
+    guard plan.requests != nil else { return }
+    let augments = settings.method.iterations > 1 || plan.completesFirstInstructions
+    if augments, !plan.freshImages.isEmpty {
+      log.notice(
+        """
+        the teacher will also be asked about other images of \(settings.data.images) than those of \
+        the first instructions; keep your test images in another folder
+        """)
+    }
+    if plan.validation.isEmpty, plan.validationImages.isEmpty, settings.data.validationSize == nil {
+      log.warning(
+        """
+        there are too few instructions and images for a validation set, so the run will have no \
+        verdict: add images, or set --validation-size (`data.validation_size`)
+        """)
+    }
+  }
+
   /// A config file that comd has saved spells out values that otherwise follow from other keys.
   fileprivate func warnOfUnusedSettings() {
     if settings.judge != nil, settings.scores != .agreement, settings.method.judgedAnswers == .long
@@ -89,7 +102,10 @@ extension InstructionPlan {
     _ pool: [Instruction], _ settings: RunSettings
   ) {
     let method = settings.method
-    guard var total = requests?.total, !freshImages.isEmpty else { return }
+    // Without unused images, further instructions are left to later iterations, if there are any.
+    let reusesImages =
+      method.iterations == 1 && settings.images == .fresh && pool.contains { $0.images.count == 1 }
+    guard var total = requests?.total, !freshImages.isEmpty || reusesImages else { return }
     let answers = pool.count(where: settings.asksTeacher)
     let perImage = method.instructionsPerRequest
 

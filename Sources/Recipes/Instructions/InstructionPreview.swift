@@ -1,5 +1,6 @@
 import ComdBlobStore
 package import ComdCoordinatorRuntime
+import ComdDatasets
 import ComdDistillation
 package import ComdDomain
 package import ComdSettings
@@ -54,6 +55,7 @@ package final class InstructionPreview: Sendable {
     budget = Budget(settings, store: preparation.store)
 
     var random = SeededRandom(seed: settings.method.seed, "preview")
+    let method = settings.method
     let files = preparation.fileDigests
     let folder = try preparation.readImageFolder(
       for: inputs.models.prompted, evaluated: inputs.benchmarkRequests)
@@ -63,8 +65,12 @@ package final class InstructionPreview: Sendable {
       items = distinct.prefix(settings.previewAnswers).map {
         Item(source: .toWrite($0), images: [files.inputImage($0.image)])
       }
-      firstInstructions = plan.items.count
-      firstImages = plan.images.count
+      // Each of these instructions takes one request to write, and one to answer.
+      let share = (method.maxTeacherRequests ?? 0) / max(1, method.iterations)
+      (firstInstructions, firstImages) = method.completedPoolSize(
+        instructions: plan.items.count, images: plan.images.count,
+        allImages: try ImageListing(folder: settings.data.images).images.count,
+        requests: max(0, share - 2 * plan.items.count))
     } else {
       let (pool, plan) = try planInstructions(inputs)
       var seen: Set<[Digest]> = []
@@ -74,9 +80,9 @@ package final class InstructionPreview: Sendable {
       items = distinct.prefix(InputTrial.images).map {
         Item(source: .given($0), images: $0.images.map(files.inputImage))
       }
-      let added = settings.method.newInstructions(forRequests: plan.firstPoolRequests)
-      firstInstructions = pool.count + added
-      firstImages = distinct.count + added / settings.method.instructionsPerRequest
+      (firstInstructions, firstImages) = method.completedPoolSize(
+        instructions: pool.count, images: distinct.count,
+        allImages: distinct.count + plan.freshImages.count, requests: plan.firstPoolRequests)
     }
     try files.save()
   }
@@ -131,6 +137,17 @@ package final class InstructionPreview: Sendable {
     case .failure(let failure): throw Unusable(reason: "\(failure)")
     case .fineTuned: throw Unusable(reason: "the reply is not a text")
     }
+  }
+}
+
+extension Method {
+  /// An estimate of the first pool, after the augmentor has added to it with these requests.
+  fileprivate func completedPoolSize(instructions: Int, images: Int, allImages: Int, requests: Int)
+    -> (instructions: Int, images: Int)
+  {
+    let affordable = newInstructions(forRequests: requests)
+    let added = min(affordable, newInstructionsMax(pool: instructions, images: allImages))
+    return (instructions + added, min(allImages, images + added / instructionsPerRequest))
   }
 }
 

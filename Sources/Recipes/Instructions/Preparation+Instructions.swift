@@ -85,7 +85,11 @@ extension Preparation {
   private func tell(of pool: [Instruction]) {
     let shown = pool.count { !$0.images.isEmpty }
     if shown == 0 {
-      log.warning("none of the \(pool.count) instructions has an image")
+      log.warning(
+        """
+        none of the \(pool.count) instructions has an image, so the student is fine-tuned on text \
+        alone. To use your images, name one in each record: {"image": "1.jpg", "question": "…"}
+        """)
     } else {
       log.notice("\(pool.count) instructions, \(shown) of them with an image")
     }

@@ -89,7 +89,8 @@ extension Preparation {
   }
 
   /// A random sample of the images, in their order, whose first instructions and answers take one
-  /// iteration's share of the limit.
+  /// iteration's share of the limit. They take at most a third if the augmentor can write the
+  /// others in lists, which needs fewer requests.
   ///
   /// - Parameter evaluated: the items of the evaluation sets.
   func imagesWithinLimit(_ names: [String], perImage: Int, evaluated: Int) -> [String] {
@@ -98,7 +99,8 @@ extension Preparation {
       settings.spareTeacherRequests + settings.previewAnswers
       + settings.method.requestsReservedForJudge
     let left = limit - reserved - evaluated
-    let share = left / max(1, settings.method.iterations)
+    let sharesMin = settings.method.instructionsPerRequest > 1 ? 3 : 1
+    let share = left / max(sharesMin, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }
     log.notice(

@@ -44,9 +44,9 @@ struct SettingsFromOptions: ParsableArguments {
   var maxTeacherRequests: Int?
   @Option(
     help: ArgumentHelp(
-      "Rounds of asking the teacher and fine-tuning (default: "
-        + "\(RunOptions.defaultIterationsForInstructions); with "
-        + "--prompt, 1, or 4 for a classifier with many images).", valueName: "count"))
+      "Rounds of asking the teacher and fine-tuning (default: 1; 4 with --preset paper, or for a "
+        + "classifier with many images). Without --prompt, 2 or more run the competitive loop, in "
+        + "which the student's failures decide what is asked next.", valueName: "count"))
   var iterations: Int?
   @Option(
     help: ArgumentHelp(
