@@ -70,7 +70,7 @@ public struct RunOptions: Hashable, Sendable {
   /// The default of `maxTeacherRequests` without a prompt.
   public static let defaultRequestsForInstructions = 2_000
   /// The default of `iterations` without a prompt, which is plain distillation. At the same number
-  /// of requests, more iterations were no more accurate: see docs/results.md. The paper has four.
+  /// of requests, more iterations were not clearly more accurate: see docs/results.md.
   public static let defaultIterationsForInstructions = 1
 
   public init(teacher: Teacher, images: String, prompt: String? = nil, choices: [String]? = nil) {
