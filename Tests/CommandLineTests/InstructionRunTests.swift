@@ -22,7 +22,7 @@ final class InstructionRunTests {
 
   /// The requests to answer the user's instructions, without those that show them as examples.
   private var answerRequests: Int {
-    server.questions.count { $0.contains("What is") && !$0.contains("tests the same skill") }
+    server.questions.count { $0.contains("What is <b>?") && !$0.contains("tests the same skill") }
   }
 
   private func writeImages(_ count: Int) throws {

@@ -79,7 +79,7 @@ extension RunOptions {
       message += ". To train the next student with its answers and its validation set, add "
       message += "`--results-from \(folder)` and another --dir"
     } else {
-      message += ". To start another run that pays for no request twice, add "
+      message += ". To start another run, which reuses the answers to identical requests, add "
       message += "`--results-from \(folder)` and another --dir"
     }
     return message
