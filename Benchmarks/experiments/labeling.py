@@ -49,6 +49,15 @@ class Counting(dict):
         return super().get(*arguments)
 
 
+def keep_features(run, folder):
+    """Keeps a run's features in a folder for `--results-from`, but not its split or its answers."""
+    folder.mkdir(exist_ok=True)
+    shutil.copy(run / "run.sqlite", folder)
+    with contextlib.closing(sqlite3.connect(folder / "run.sqlite")) as db, db:
+        db.execute("DELETE FROM facts WHERE key = 'task'")
+        db.execute("DELETE FROM results WHERE coalesce(length(probabilities), 0) < 1000")
+
+
 class Experiment:
     def __init__(self, chosen):
         self.chosen, self.data, self.work = chosen, chosen.data / "catalogue", chosen.work
@@ -89,14 +98,6 @@ class Experiment:
             for row in keyed[:1500]
         ]
 
-    def keep_features(self, run):
-        """Keeps a run's features for the next one, but not its split."""
-        (self.work / "shared").mkdir(exist_ok=True)
-        shutil.copy(run / "run.sqlite", self.work / "shared")
-        with contextlib.closing(sqlite3.connect(self.work / "shared/run.sqlite")) as db, db:
-            db.execute("DELETE FROM facts WHERE key = 'task'")
-            db.execute("DELETE FROM results WHERE coalesce(length(probabilities), 0) < 1000")
-
     def fixed(self, options, rows, teacher, target):
         """Returns the answers by name, and nothing certified."""
         run, out = self.work / "run", self.work / "out/a.jsonl"
@@ -115,7 +116,7 @@ class Experiment:
         run, out = self.work / "run", self.work / "out/a.jsonl"
         options = [*options, "--selection", method, "--agreement", target]
         self.comd("label", *options, "--dir", run, "--out", out)
-        self.keep_features(run)
+        keep_features(run, self.work / "shared")
         certificate = json.loads((run / "label/summary.json").read_text())["certificates"][0]
         found = {"certified": round(100 * certificate["agreement"], 2)}
         found |= {name: certificate[name] for name in ("chosen", "drawn")}

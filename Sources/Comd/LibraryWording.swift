@@ -12,6 +12,7 @@ enum LibraryWording {
     "captions": "captions",
     "choices": "choices",
     "config": "config",
+    "describe": "descriptions",
     "dir": "folder",
     "fallback": "fallback",
     "finetune-encoder": "finetunesEncoder",

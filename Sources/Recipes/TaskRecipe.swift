@@ -46,11 +46,14 @@ func distillTaskActively(
   let teacher = TaskTeacher(run, task)
   let evaluator = Evaluator(run, task.inputs, validation: task.validationSet(for: learner))
 
+  // The first evaluation also calibrates the teacher, if its replies so far have had logprobs.
+  // Without a validation set, those are the replies about the first training images.
   let initial = try await learner.initialStudent(run)
-  try await evaluator.evaluate(initial, after: 0)
+  if task.hasValidationSet { try await evaluator.evaluate(initial, after: 0) }
+  var answered = try await teacher.answerTrainingImages(iteration: 1)
+  if !task.hasValidationSet { try await evaluator.evaluate(initial, after: 0) }
 
   var iteration = 1
-  var answered = try await teacher.answerTrainingImages(iteration: iteration)
   while iteration < task.iterations {
     // The batch size may depend on the remaining budget, so a resumed run must not compute it
     // again.

@@ -12,7 +12,7 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
     public var model: String
     /// The side of its input; nil for its own, but at most 224.
     public var pixels: Int?
-    /// Nil tries a third, two thirds and all of its layers.
+    /// Nil tries a third, two thirds and all of its layers, and allows early exits.
     public var layers: Int?
     /// Set when the models are resolved: the folder with its config, and the commit of a Hub model,
     /// whose weights are downloaded only if it is tried.
@@ -46,8 +46,7 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
 
   /// The cheapest first. How they were chosen: docs/log/classifier.md.
   public static let defaultEncoders = [
-    "facebook/dinov2-small:126", "facebook/dinov2-small:224", "google/siglip2-base-patch16-224:224",
-    "facebook/dinov2-base:224",
+    "facebook/dinov2-small:126", "google/siglip2-base-patch16-224:224",
   ].map { Encoder($0) }
 
   public var encoders: [Encoder]

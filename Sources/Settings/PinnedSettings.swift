@@ -26,6 +26,7 @@ extension RunSettings {
           ("precision", model(of: role)?.precision.rawValue),
         ])
     }
+    let descriptions = task?.descriptions.sorted(by: <).map { "\($0)=\($1)" } ?? []
     pin(
       "task",
       [
@@ -33,6 +34,7 @@ extension RunSettings {
         ("choices", task?.definition.choices.map { list($0.names) }),
         ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
         ("max_teacher_requests", isLabeling ? nil : task?.maxTeacherRequests),
+        ("descriptions", descriptions.isEmpty ? nil : list(descriptions)),
         ("group_by", task?.grouping.rawValue),
         ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
         ("teacher_resolution", task?.teacherResolution.description),

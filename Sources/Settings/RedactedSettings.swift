@@ -125,10 +125,12 @@ extension RunSettings {
       case .student: nil
       case .labeling(let agreement): agreement
       }
+    let descriptions: Members = task.descriptions.sorted(by: <).map { (quoted($0), quoted($1)) }
     return mapping([
       ("prompt", quoted(task.definition.prompt)),
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
+      ("descriptions", descriptions.isEmpty ? nil : mapping(descriptions)),
       ("max_teacher_requests", task.maxTeacherRequests), ("agreement", agreement),
       ("target", task.target),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),

@@ -70,6 +70,9 @@ public struct TaskSettings: Hashable, Sendable {
   public var definition: ImageTask
   /// The file that the schema was read from.
   public var schemaFile: String?
+  /// The texts that a classifier's text tower reads instead of some class names. The keys are
+  /// among `ClassHeads.labels`. The teacher does not see them.
+  public var descriptions: [String: String] = [:]
   /// Files of labels, and folders of class folders.
   public var labels: [String] = []
   /// 0 uses only the answers of an earlier run.
@@ -160,6 +163,11 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   let prompt = section.required("prompt", .text)
   let (answer, schemaFile) = readAnswerType(section, places)
   var task = TaskSettings(ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
+  section.section("descriptions") { descriptions in
+    for label in task.definition.heads?.labels ?? [] {
+      task.descriptions[label] = descriptions.value(label, .text)
+    }
+  }
   let hasSingleLabelPath = section.written("labels") != nil
   if !hasSingleLabelPath {
     task.labels = places.paths(section, "labels")

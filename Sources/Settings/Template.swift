@@ -74,6 +74,7 @@ extension RunSettings {
     # task:
     #   prompt: Which material is this?
     #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
+    #   descriptions: {metal: a tin can}    # for a classifier, where a class name says little
     #   labels: labels.csv                  # human labels for some of the images
     #   max_teacher_requests: \(TaskSettings.defaultMaxTeacherRequests)
     #   agreement: 0.95                     # set by `comd label`: docs/labeling.md

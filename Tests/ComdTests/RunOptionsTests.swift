@@ -137,6 +137,17 @@ struct RunOptionsTests {
     #expect(settings.finetune.epochs == expected)
   }
 
+  @Test("warn of a very small teacher, unless they name a preset", arguments: [false, true])
+  func smallTeacher(hasPreset: Bool) throws {
+    var options = RunOptions(teacher: Teacher(model), images: "/photos")
+    options.student = model
+    options.preset = hasPreset ? .standard : nil
+    let events = Mutex("")
+    let reporter = Reporter { event in events.withLock { $0 += "\(event)" } }
+    _ = try options.settings(in: "/runs/a", saved: nil, reporter)
+    #expect(events.withLock { $0.contains("under a billion parameters") } == !hasPreset)
+  }
+
   @Test("are saved as a config file in which a judge that the user adds is used")
   func addedJudge() throws {
     var options = RunOptions(teacher: Teacher(model), images: "/photos")

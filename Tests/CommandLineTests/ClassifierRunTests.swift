@@ -70,6 +70,58 @@ struct ClassifierRunTests {
     #expect(try Student(of: three) == Student(of: one))
   }
 
+  @Test(
+    "answers alike with its early exits and from stored features, and has none at a fixed depth")
+  func earlyExits() async throws {
+    let trial = try await TaskTrial(images: 1_200)
+    let teacher = TaskTrial.models + "/teacher"
+    let path = trial.folder.path(_:)
+    let run = try await trial.comd(
+      "run", "--teacher", teacher, "--student", teacher + ":48", "--images", trial.images,
+      "--prompt", "is there a circle ?", "--choices", "yes,no", "--dir", path("run"))
+    #expect(run.output.contains("Easy images leave the encoder early"))
+    #expect(try trial.text("run/student/README.md").contains("always runs at full depth"))
+    try await trial.comd("export", path("run/student"), "--out", path("student.onnx"))
+
+    try FileManager.default.copyItem(atPath: path("run/student"), toPath: path("moved"))
+    let stored = try await trial.comd(
+      "predict", path("run/student"), trial.images, "--out", path("a"))
+    try await trial.comd("predict", path("moved"), trial.images, "--out", path("b"))
+    #expect(try stored.log.contains("images were reused") && trial.text("a") == trial.text("b"))
+
+    try await trial.comd(
+      "run", "--results-from", path("run"), "--dir", path("fixed"), "--student", teacher + ":48:4")
+    #expect(try #require(try trial.report("fixed").verdict?.classifier).earlyExits == nil)
+  }
+
+  @Test("embeds each class name or description once, and refuses to describe an unknown class")
+  func classNames() async throws {
+    let trial = try await TaskTrial(images: 60)
+    let encoder = fixture("Transformer/encoders/siglip-with-tokenizer")
+    let first = try await trial.run("first", "--choices", Self.choices, "--student", encoder)
+    #expect(first.log.ranges(of: "embedding class names 1 to 4 of 4").count == 1)
+    func next(describing text: String, status: Int32 = 0) async throws -> String {
+      try await trial.comd(
+        "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"),
+        "--describe", text, status: status
+      ).log
+    }
+    #expect(try await next(describing: "sea=blue", status: 2).contains("'sea' is not a class"))
+    #expect(try await next(describing: "water=blue").contains("class names 1 to 1 of 1"))
+    #expect(try await next(describing: "water=red", status: 2).contains("other settings"))
+  }
+
+  @Test("does without the class names, and says so, if the encoder has no tokenizer")
+  func noTokenizer() async throws {
+    let trial = try await TaskTrial(images: 60)
+    let encoder = trial.folder.path("encoder")
+    try FileManager.default.copyItem(
+      atPath: fixture("Transformer/encoders/siglip-with-tokenizer"), toPath: encoder)
+    try FileManager.default.removeItem(atPath: encoder + "/tokenizer.json")
+    let run = try await trial.run("run", "--choices", Self.choices, "--student", encoder)
+    #expect(run.log.ranges(of: "the class names are not used").count == 1)
+  }
+
   @Test("resumes with the same result if it is killed while features are computed")
   func resuming() async throws {
     let trial = try await TaskTrial(images: 300)

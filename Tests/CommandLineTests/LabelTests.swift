@@ -66,6 +66,7 @@ struct LabelTests {
     #expect(
       summary.sources["student"] ?? 0 > 300 && lines.allSatisfy { $0["confidence"] is Double })
     #expect(try trial.report("a.run").iterations.count > 1)
+    #expect(log.contains("The teacher's choices are calibrated"))
     #expect(try await trial.comd("report", trial.folder.path("a.run")).output.contains("a.run"))
 
     for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
@@ -81,11 +82,44 @@ struct LabelTests {
   func firstSample() async throws {
     let trial = try await TaskTrial(images: 600)
     let first = try await trial.label("a.jsonl", "--validation-size", "200")
-    #expect(first.log.contains("150 images for training, 200 for validation"))
+    #expect(first.log.contains("60 images for training, 200 for validation"))
     let next = try await trial.label("b.jsonl", "--results-from", trial.folder.path("a.run"))
     let requests = next.log.firstMatch(of: /gets (\d+) requests at first/).flatMap { Int($0.1) }
     #expect(requests ?? .max <= 50)
     #expect(try trial.summary("b.run").certificates.map(\.isMet) == [true])
+  }
+
+  @Test("buys no validation set, and no calibration from an endpoint without logprobs")
+  func onlyWhatIsNeeded() async throws {
+    let trial = try await TaskTrial(images: 600)
+    let server = try ScriptedServer { _, _ in .json(completion("no")) }
+    defer { server.close() }
+    try await trial.label("a.jsonl", "--teacher-model", "m", teacher: server.url)
+    let verdict = try #require(try trial.report("a.run").verdict)
+    let certificate = try trial.summary("a.run").certificates[0]
+    let answers = server.questions.count { $0.contains("is there a circle") }
+    #expect(certificate.isMet && verdict.trainingImages == 110 && !verdict.hasValidationSet)
+    #expect(answers <= 110 + certificate.drawn)
+    #expect(try trial.text("a.run/student/README.md").contains("no validation set"))
+
+    // The next run draws one.
+    try await trial.comd(
+      "run", "--results-from", trial.folder.path("a.run"), "--dir", trial.folder.path("next"),
+      "--teacher", server.url, "--teacher-model", "m", "--max-teacher-requests", "224")
+    #expect(try trial.report("next").verdict?.agreement.student.total == 50)
+  }
+
+  @Test("stops after its first sample if most of the teacher's answers are invalid")
+  func unusableTeacher() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let server = try ScriptedServer { _, body in
+      let key = body.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
+      return .json(completion(key % 4 == 0 ? "no" : "I can't help with that."))
+    }
+    defer { server.close() }
+    let run = try await trial.label(
+      "a.jsonl", "--teacher-model", "m", teacher: server.url, status: 1)
+    #expect(run.log.contains("of 60 answers about the first images are invalid"))
   }
 
   @Test("certifies new images on their own, forgets removed ones, and leaves an edited file alone")
@@ -179,7 +213,7 @@ struct LabelTests {
         teacher: server.url, status: status
       ).log
     }
-    _ = try await label()
+    #expect(try await label().contains("50 for validation"))
     let (sent, first) = (server.requests.count, try trial.summary("a.run").certificates)
     _ = try await label()
     #expect(first[0].unanswered > 0 && server.requests.count == sent)

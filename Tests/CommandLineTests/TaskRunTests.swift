@@ -145,7 +145,8 @@ struct TaskRunTests {
     #expect(!FileManager.default.fileExists(atPath: trial.folder.path("first/student")))
     try await trial.comd(more: first)
     func firstTries() -> [String] { server.questions.filter { $0.contains(#""temperature":0,"#) } }
-    #expect(firstTries().count == 72 && Set(firstTries()).count == 72)
+    // The 16 calibration images are not sent.
+    #expect(firstTries().count == 56 && Set(firstTries()).count == 56)
     #expect(try trial.report("first").tokens?.first?.requests == server.requests.count)
     #expect(server.requests.count <= 80)
     #expect(
@@ -163,7 +164,7 @@ struct TaskRunTests {
     try await trial.comd(
       "run", "--config", config, "--dir", trial.folder.path("second"), "--results-from",
       trial.folder.path("first"))
-    #expect(firstTries().count == 80 + 16 && Set(firstTries()).count == 96)
+    #expect(firstTries().count == 80 && Set(firstTries()).count == 80)
     func validation(_ table: String) -> [Substring] {
       table.split(separator: "\n").filter { $0.contains("validation") }.map {
         $0.prefix { $0 != "," }

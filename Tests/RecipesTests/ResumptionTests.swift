@@ -70,7 +70,8 @@ enum Scenario: CaseIterable, Sendable {
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
-    case .taskWithClassifier, .activeLearning, .labeling: ["evaluating", "answering", "probing"]
+    case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
+    case .labeling: ["answering", "probing"]
     }
   }
 

@@ -61,6 +61,7 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
         student: a model folder, GGUF file or Hub ID. A vision encoder, also as
             `MODEL:PIXELS:LAYERS`, becomes a classifier.
         finetune_encoder: whether to fine-tune a classifier's encoder, too.
+        describe: for a classifier, what classes look like, such as `{"PET": "a plastic bottle"}`.
         iterations: how many times the teacher is asked and the student is trained.
         selection: how later iterations choose their images.
         group_by: what stays on one side of the validation split.
@@ -79,6 +80,7 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
 
     student: StrPath | None
     finetune_encoder: bool | None
+    describe: Mapping[str, str] | None
     iterations: int | None
     selection: Literal["random", "margin"] | None
     group_by: Literal["auto", "folder", "none"] | None
@@ -197,8 +199,8 @@ def option_values(name: str, value: Any) -> list[str]:
         return [csv_line(value)]
     if name == "labels":
         return [os.fspath(file) for file in value]
-    if name == "recall":
-        return [f"{choice}={target}" for choice, target in value.items()]
+    if name in ("recall", "describe"):
+        return [f"{choice}={text}" for choice, text in value.items()]
     if name in PAIR_SEPARATORS:
         if not isinstance(value, list | tuple) or len(value) != 2:
             raise TypeError(f"{name} takes a pair of numbers, not {value!r}")

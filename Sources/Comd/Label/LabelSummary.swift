@@ -83,7 +83,9 @@ public struct LabelSummary: Codable, Sendable {
     }
     let folder = (student as NSString).deletingLastPathComponent
     lines += ["", "student: \(student)"]
-    lines.append("to see who is right where they disagree: comd review \(shellWord(folder))")
+    lines.append(
+      "to see who is right where they disagree: comd review \(shellWord(folder)) "
+        + "--teacher TEACHER")
     return lines.joined(separator: "\n")
   }
 

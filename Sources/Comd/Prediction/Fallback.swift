@@ -105,6 +105,10 @@ actor FallbackTeacher {
     guard (0.01...0.9999).contains(agreement) else {
       throw ComdError.invalidInput("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95")
     }
+    guard record.count > 0 else {
+      throw ComdError.invalidInput(
+        "the student has no threshold for --fallback. \(Verdict.noValidationSentence)")
+    }
     guard let initial = FallbackAudit(record, agreement: agreement) else {
       let needed = ConfidenceRecord.imagesNeeded(for: agreement, students: record.students)
       let count = record.effective.map { "\(Int($0)) independent" } ?? "\(record.count)"

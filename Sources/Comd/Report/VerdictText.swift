@@ -50,6 +50,10 @@ extension Verdict {
   }
 
   var reasons: [String] {
+    guard hasValidationSet else {
+      return (restsOnReview ? [] : [Self.noValidationSentence]) + reviewSentences + doubts
+        + cautions
+    }
     if restsOnReview {
       return reviewSentences + doubts + cautions + [
         "A loss of up to \(allowedLoss) counts as good enough.",
@@ -131,6 +135,7 @@ extension Verdict {
   private var restsOnAgreement: Bool { !restsOnLabels && !restsOnReview }
 
   var advice: [String] {
+    guard hasValidationSet else { return [] }
     if outcome == .goodEnough { return adviceOnTraining + adviceOnWeakClasses }
     var all = adviceOnTraining + adviceOnImproving + adviceOnDeciding
     // The advice for a classifier has the whole command.
@@ -253,13 +258,22 @@ extension Verdict {
 
   /// What the run has saved, and the notes.
   var remarks: [String] {
-    var all = [paybackSentence, slownessSentence].compactMap(\.self) + notes
+    var all = [paybackSentence, slownessSentence, earlyExitSentence].compactMap(\.self) + notes
     if let classifier, classifier.trials.count > 1 {
       all.append(
         "For another student of those tried, without new requests: "
           + "`\(classifier.rerun) --student NAME`")
     }
     return all
+  }
+
+  private var earlyExitSentence: String? {
+    guard let classifier, let exits = classifier.earlyExits else { return nil }
+    let layers = exits.layers.map(String.init).joined(separator: ", ")
+    let share = exits.gigaflops / max(1e-9, classifier.chosen.gigaflops)
+    return
+      "Easy images leave the encoder early (exits after layer \(layers)), so the student takes "
+      + "about \(wholePercent(min(1, max(0, share)))) of the FLOPs of its full depth."
   }
 
   private var paybackSentence: String? {
@@ -285,6 +299,7 @@ extension Verdict {
 
   /// - Parameter rowsMax: of more classes, those with the lowest agreement are shown.
   func agreementTable(rowsMax: Int = .max) -> Table {
+    guard hasValidationSet else { return ([], []) }
     var parts = classes + fields
     if parts.count > rowsMax {
       let measured = parts.filter { $0.student.total > 0 }

@@ -217,6 +217,9 @@ package actor ReviewSession {
   package func work(teacher: Teacher?, limit: Int?) async throws {
     isPublished = begunReview == nil
     mayDraw = teacher != nil
+    if !mayDraw, answers.validation.isEmpty, state.drawn.isEmpty {
+      reporter.warning("this run has no validation set, so a random sample needs --teacher")
+    }
     try await race(
       {
         while true {

@@ -160,9 +160,7 @@ private struct Preview: Sendable {
     }
     lines += findings.sentences(settings)
     if settings.classifier?.isAutomatic == true {
-      lines.append(
-        "It can take twice as long if several encoders are about equally accurate. The first run "
-          + "on a machine also downloads up to 2 GB of vision encoders.")
+      lines.append("The first run on a machine also downloads up to 1.6 GB of vision encoders.")
     }
     return lines
   }

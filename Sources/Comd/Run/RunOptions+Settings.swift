@@ -3,6 +3,7 @@ import ComdDistillation
 import ComdDomain
 import ComdFormats
 import ComdLocations
+import ComdSchemas
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -57,7 +58,9 @@ extension RunOptions {
       }
     } else {
       try chooseFineTuningOnInstructions(in: &settings, saved: saved, reporter)
+      if saved == nil { warnIfTeacherIsSmall(reporter) }
     }
+    try applyDescriptions(to: &settings)
     try applyFineTuning(to: &settings)
     chooseIterations(of: &settings, from: base, in: folder, saved: saved, reporter)
     applyTokenLimit(to: &settings)
@@ -101,6 +104,18 @@ extension RunOptions {
     if let grouping { task.grouping = grouping }
     if !calibrates { task.calibrates = false }
     task.imageOptions = imageOptions.overriding(task.imageOptions)
+  }
+
+  private func applyDescriptions(to settings: inout RunSettings) throws {
+    if descriptions.isEmpty { return }
+    guard settings.classifier != nil, let labels = settings.task?.definition.heads?.labels else {
+      throw ComdError.invalidInput("--describe is for a classifier, and this student is none")
+    }
+    if let unknown = Set(descriptions.keys).subtracting(labels).min() {
+      throw ComdError.invalidInput(
+        "--describe: '\(unknown)' is not a class of the task, such as '\(labels[0])'")
+    }
+    settings.task?.descriptions.merge(descriptions) { _, new in new }
   }
 
   private func applyFineTuning(to settings: inout RunSettings) throws {
@@ -186,6 +201,18 @@ extension RunOptions {
     settings.finetune.adapters = LoRAConfig()
     settings.finetune.learningRate = 5e-4
     settings.finetune.warmupRatio = 0.05
+  }
+
+  /// With the default prompts, SmolVLM-500M writes answers or single words instead of instructions.
+  private func warnIfTeacherIsSmall(_ reporter: Reporter) {
+    // A teacher that cannot be read is reported when the models are resolved.
+    guard preset == nil, !teacher.isEndpoint,
+      let path = try? ModelSource.path(of: teacher.model, weights: false, reporter),
+      let outline = try? ModelOutline(path), ParameterLayout(outline.config).count < 1_000_000_000
+    else { return }
+    reporter.warning(
+      "the teacher has under a billion parameters, and may not follow the default prompts: check "
+        + "its instructions with --preview, and try --preset small-teacher")
   }
 
   private func isLargeEnoughForLoRA(

@@ -54,6 +54,9 @@ public struct RunOptions: Hashable, Sendable {
   /// With a prompt: how images of 16 bits or with an alpha channel are read, and whether most
   /// images may be blank.
   public var imageOptions = ImageOptions()
+  /// For a classifier: what some classes look like, where their names say little. A key is a
+  /// choice, or `field: value` for a schema. The teacher does not see the descriptions.
+  public var descriptions: [String: String] = [:]
   /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
   public var finetunesEncoder = false
 

@@ -63,8 +63,12 @@ extension StoredProbabilities {
   init(_ bytes: [UInt8]) throws {
     var reader = ByteReader(bytes)
     func list(in range: ClosedRange<Float>) throws -> [Float] {
-      try reader.list { reader in
-        let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
+      // Selection reads millions of features in each iteration, so a list is read as one block.
+      let count = try reader.count(in: 0...bytes.count / 4)
+      let block = try reader.raw(4 * count)
+      return try (0..<count).map { index in
+        let bits = (0..<4).reduce(UInt32(0)) { $0 << 8 | UInt32(block[4 * index + $1]) }
+        let value = Float(bitPattern: bits)
         guard range.contains(value) else { throw MalformedBytes("a number is out of range") }
         return value
       }

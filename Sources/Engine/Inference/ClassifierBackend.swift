@@ -102,12 +102,15 @@ private actor Lane {
     }
     let decoded = ContinuousClock.now
     let encoder = isAlone ? encoderOnAllThreads : encoderOnOneThread
-    var features = encoder.features(of: inputs.compactMap { try? $0.get() })[...]
+    // A request for features needs all layers. The others get the same answer with or without them.
+    let mayExit = !batch.contains { $0.form == .features(count: encoder.config.featureCount) }
+    var features = encoder.features(of: inputs.compactMap { try? $0.get() }) { featuresSoFar in
+      mayExit && heads?.exits(after: featuresSoFar, on: own) == true
+    }[...]
     // A cost is in seconds of all threads.
     let share = Duration.seconds(batch.count * (isAlone ? 1 : shared.threads))
     var cost = WorkCost()
     cost.images = 1
-    cost.operations = encoder.config.forwardOperations
     cost.imageSeconds = (decoded - start) / share
     cost.towerSeconds = (.now - start) / share
     cost.peakBytes = model.weightBytes + shared.threads * encoder.peakBytes
@@ -116,13 +119,14 @@ private actor Lane {
         return .success(Reply(.failure(.imageUnreadable(request.image.digest, "\(error)"))))
       }
       let imageFeatures = features.removeFirst()
+      cost.operations = encoder.config.forwardOperations(features: imageFeatures.count)
       return Result { Reply(.success(try result(imageFeatures, in: request.form)), cost: cost) }
     }
   }
 
   private func result(_ features: [Float], in form: ReplyForm) throws -> GenerationResult {
     guard features.allSatisfy(ClosedRange.features.contains) else { throw NotFinite() }
-    if form == .features(count: features.count) {
+    if form == .features(count: model.config.classifier?.featureCount ?? 0) {
       return GenerationResult(
         text: "", tokens: [], stop: .stopToken, promptTokens: 0, features: features)
     }

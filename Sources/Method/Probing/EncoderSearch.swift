@@ -42,23 +42,24 @@ public struct EncoderSearch: Sendable {
   public static let imagesMax = 2_000
   /// A loss of agreement is accepted if it is within its standard error, clamped to this range.
   static let tolerance = 0.005...0.01
+  /// An encoder with this many times the FLOPs of another has to be significantly better, by a
+  /// one-sided test at 95 %, or else by the upper end of this range.
+  private static let muchSlower = 4.0
+  private static let toleranceIfMuchFaster = 0.005...0.02
 
   private let images: Int
   private let pilot: Int
-  private let families: [String]
   /// For each encoder, its trials on the pilot's images and on all images. A list is empty until
   /// the encoder has been evaluated on those.
   private var pilots: [[Trial]]
   private var finals: [[Trial]]
 
-  /// - Parameter families: the family of each encoder. The encoders are tried in order, so the
-  ///   cheapest comes first.
-  public init(families: [String], images: Int) {
-    self.families = families
+  /// - Parameter encoders: their number. They are tried in order, so the cheapest comes first.
+  public init(encoders: Int, images: Int) {
     self.images = min(images, Self.imagesMax)
-    let isPilotWorthwhile = families.count > 1 && 2 * images > 3 * Self.pilotImages
+    let isPilotWorthwhile = encoders > 1 && 2 * images > 3 * Self.pilotImages
     pilot = isPilotWorthwhile ? Self.pilotImages : images
-    pilots = Array(repeating: [], count: families.count)
+    pilots = Array(repeating: [], count: encoders)
     finals = pilots
   }
 
@@ -80,7 +81,7 @@ public struct EncoderSearch: Sendable {
       trials.contains { $0.reducibleError <= Self.tolerance.lowerBound }
     }
     if finals.contains(where: suffices) { return .choose(choice) }
-    for encoder in pilots.indices where finals[encoder].isEmpty && !isHopeless(encoder) {
+    for encoder in pilots.indices where finals[encoder].isEmpty {
       if pilots[encoder].isEmpty { return .evaluate(encoder: encoder, images: min(pilot, images)) }
       if suffices(pilots[encoder]) { return .evaluate(encoder: encoder, images: images) }
     }
@@ -101,16 +102,6 @@ public struct EncoderSearch: Sendable {
     return gain.mean + 1.28 * gain.error >= neededGain
   }
 
-  /// Whether an encoder is not worth a pilot, because its smaller relatives make more than twice
-  /// the errors of the leader, and at least 5 points more.
-  private func isHopeless(_ encoder: Int) -> Bool {
-    let relatives = pilots.joined().filter { families[$0.encoder] == families[encoder] }
-    guard pilots[encoder].isEmpty, !relatives.isEmpty else { return false }
-    let own = 1 - Self.best(relatives).agreement
-    let least = 1 - Self.best(pilots.joined()).agreement
-    return own > least + max(least, 0.05)
-  }
-
   private var choice: Trial { Self.choice(among: Array(finals.joined())) }
 
   /// Chooses the fastest trial that is as good as the best. Of two that are equally fast, the one
@@ -121,8 +112,10 @@ public struct EncoderSearch: Sendable {
     let best = best(trials)
     let good = trials.filter { trial in
       let gain = difference(trial, from: best)
-      let acceptedLoss = min(max(gain.error, Self.tolerance.lowerBound), Self.tolerance.upperBound)
-      return -gain.mean <= acceptedLoss
+      let isMuchFaster = muchSlower * trial.operations <= best.operations
+      let noise = isMuchFaster ? 1.645 * gain.error : gain.error
+      let range = isMuchFaster ? toleranceIfMuchFaster : tolerance
+      return -gain.mean <= min(max(noise, range.lowerBound), range.upperBound)
     }
     return good.min { ($0.operations, $0.levels.count) < ($1.operations, $1.levels.count) } ?? best
   }

@@ -42,10 +42,10 @@ public struct ProbeTargets: Sendable {
 }
 
 /// Linear heads on frozen features: ridge regression on the classes' indicators, whose scores are
-/// scaled to logits.
+/// blended with those of the `ClassNames`, if there are any, and scaled to logits.
 ///
-/// Its leave-one-out predictions have a closed form, so each head's regularization, targets and
-/// scale are chosen by cross-validation at the cost of a few matrix inversions. A squared loss also
+/// Its leave-one-out predictions have a closed form, so each head's regularization, targets, blend
+/// and scale are chosen by cross-validation at the cost of a few matrix inversions. A squared loss
 /// bounds the pull of a wrong answer. It is about as accurate as logistic regression:
 /// docs/log/classifier.md.
 /// - Source: Dempster et al. 2024, "Prevalidated ridge regression", arXiv 2401.15610.
@@ -55,14 +55,29 @@ public struct LinearProbe: Sendable {
     var lambda: Float
     /// An index into `ProbeTargets.encodings`.
     var encoding: Int
+    var blend: NameBlend
     var scaling: TemperatureScaling
+    /// (images, classes): the leave-one-out scores, before `scaling`.
+    var scores: [[Double]]
     /// For each image, whether the most probable class is the answer's.
     var agrees: [Bool]
+
+    init(lambda: Float, encoding: Int, blend: NameBlend, scores: [[Double]], classes: [Int]) {
+      self.lambda = lambda
+      self.encoding = encoding
+      self.blend = blend
+      self.scores = scores
+      scaling = TemperatureScaling(scores, classes)
+      agrees = zip(scores, classes).map { $0[$1] == $0.max() }
+    }
+
+    /// What cross-validation minimizes, in nats for each image.
+    var loss: Double { scaling.loss - blend.logPrior / Double(scores.count) }
   }
 
   /// The strengths of regularization that are tried. They are relative to the mean squared norm of
   /// an image's standardized features, which is 1.
-  static let lambdas: [Float] = [0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30]
+  public static let lambdas: [Float] = [0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30]
 
   /// Regularization shrinks a class's scores the more, the fewer examples it has. This factor
   /// undoes that, which raises the recall of a class with three examples by up to 20 points.
@@ -73,18 +88,24 @@ public struct LinearProbe: Sendable {
   /// The range of the features that the heads read.
   public let columns: Range<Int>
   let heads: [Head]
+  private let names: ClassNames?
 
   /// Chooses the settings. The time is cubic in the number of images.
   ///
-  /// - Parameter features: (images, features), of at least two images.
+  /// - Parameters:
+  ///   - features: (images, features), of at least two images.
+  ///   - names: they are ignored unless `columns` include the image's embedding.
   public init(
-    _ features: [[Float]], columns: Range<Int>, _ targets: ProbeTargets, on compute: Compute
+    _ features: [[Float]], columns: Range<Int>, _ targets: ProbeTargets, names: ClassNames? = nil,
+    lambdas: [Float] = lambdas, on compute: Compute
   ) {
+    self.names = names.flatMap { $0.columns.allSatisfy(columns.contains) ? $0 : nil }
+    let similarities = self.names?.similarities(to: features, on: compute)
     let x = Standardized(features, columns, on: compute).values
     let count = features.count
     let kernel = x.times(x, transposing: .right, on: compute)
     var best = [Head?](repeating: nil, count: targets.sizes.count)
-    for lambda in Self.lambdas {
+    for lambda in lambdas {
       let factor = kernel.inverseFactor(adding: lambda, on: compute)
       // (1 − leverage) / λ of each image. The intercept has a leverage of 1 / count.
       let divisors = factor.columnSquares.map {
@@ -105,18 +126,38 @@ public struct LinearProbe: Sendable {
               return leaveOneOut * Self.gain(examples: otherExamples, lambda)
             }
           }
-          let scaling = TemperatureScaling(scores, classes)
-          let bestLoss = best[index]?.scaling.loss ?? .infinity
-          guard scaling.loss < bestLoss else { continue }
-          best[index] = Head(
-            lambda: lambda, encoding: encoding, scaling: scaling,
-            agrees: zip(scores, classes).map { $0[$1] == $0.max() })
+          for (blend, blended) in Self.blends(of: scores, with: similarities?[0..<count, range]) {
+            let head = Head(
+              lambda: lambda, encoding: encoding, blend: blend, scores: blended, classes: classes)
+            if head.loss < best[index]?.loss ?? .infinity { best[index] = head }
+          }
         }
       }
     }
     self.columns = columns
     heads = best.compactMap(\.self)
   }
+
+  /// A head's scores in each blend. All matrices are (images, classes).
+  private static func blends(of scores: [[Double]], with similarities: Matrix?)
+    -> [(NameBlend, [[Double]])]
+  {
+    guard let similarities else { return [(.withoutNames, scores)] }
+    return NameBlend.all.map { blend in
+      let blended = scores.indices.map { image in
+        zip(scores[image], similarities[image].array).map { score, similarity -> Double in
+          blend.ridgeWeight * score + blend.similarityWeight * Double(similarity)
+        }
+      }
+      return (blend, blended)
+    }
+  }
+
+  /// Whether the class names count in any head.
+  public var usesNames: Bool { heads.contains { $0.blend != .withoutNames } }
+
+  /// The cross-validated negative log likelihood of an image's whole answer, in nats.
+  public var loss: Double { heads.reduce(0) { $0 + $1.loss } }
 
   /// For each image, the fraction of the heads whose leave-one-out prediction is the answer.
   public var credits: [Double] {
@@ -136,10 +177,11 @@ public struct LinearProbe: Sendable {
 
   /// Fits the heads with these settings, to any number of images.
   ///
+  /// - Parameter sharpening: a factor on all logits.
   /// - Returns: weight (classes of all heads, `columns`) and bias, for features as they are.
-  public func fit(_ features: [[Float]], _ targets: ProbeTargets, on compute: Compute) -> (
-    weight: FloatBuffer, bias: FloatBuffer
-  ) {
+  public func fit(
+    _ features: [[Float]], _ targets: ProbeTargets, sharpening: Double = 1, on compute: Compute
+  ) -> (weight: FloatBuffer, bias: FloatBuffer) {
     let input = Standardized(features, columns, on: compute)
     // The dual has an equation for each image, the primal one for each feature.
     let x = input.values
@@ -147,7 +189,8 @@ public struct LinearProbe: Sendable {
     let system = x.times(x, transposing: isDual ? .right : .left, on: compute)
     let weight = Matrix(rows: targets.sizes.reduce(0, +), columns: columns.count)
     let bias = FloatBuffer(zeros: weight.rows)
-    for lambda in Self.lambdas where heads.contains(where: { $0.lambda == lambda }) {
+    let nameLayer = names?.similarityLayer(for: features)
+    for lambda in Set(heads.map(\.lambda)) {
       let factor = system.inverseFactor(adding: lambda, on: compute)
       for (index, head) in heads.enumerated() where head.lambda == lambda {
         let range = targets.ranges[index]
@@ -162,16 +205,25 @@ public struct LinearProbe: Sendable {
         let solution =
           isDual
           ? correlate(factor.solving(y, on: compute)) : factor.solving(correlate(y), on: compute)
+        let logitScale = sharpening * head.scaling.scale
         for (own, row) in range.enumerated() {
-          let scale = head.scaling.scale * Self.gain(examples: counts[own], lambda)
+          let scale = logitScale * head.blend.ridgeWeight * Self.gain(examples: counts[own], lambda)
           var offset = Double(frequencies[own])
           for column in 0..<columns.count {
             let coefficient = Double(solution[column][own] * input.scales[column])
             weight[row][column] = Float(scale * coefficient)
             offset -= coefficient * Double(input.means[column])
           }
-          // Nothing is known about a class without an example, so it is never predicted.
-          bias[row] = counts[own] == 0 ? -100 : Float(scale * offset)
+          bias[row] = Float(scale * offset)
+          if let names, let nameLayer, head.blend != .withoutNames {
+            let start = names.columns.lowerBound - columns.lowerBound
+            addScaled(
+              into: weight[row][start..<start + nameLayer.columns], nameLayer[row],
+              by: Float(logitScale * head.blend.similarityWeight), on: compute)
+          } else if counts[own] == 0 {
+            // Nothing is known about this class, so it is never predicted.
+            bias[row] = -100
+          }
         }
       }
     }
@@ -210,7 +262,8 @@ struct TemperatureScaling: Sendable {
   private(set) var loss = Double.infinity
   /// The mean probability of the classes other than the most probable one.
   private(set) var uncertainty = 1.0
-  /// The probability that an answer is noise.
+  /// The probability that an answer is noise, as that of uniform noise which changes as many
+  /// answers. If nearly all answers are of one class, noise from their frequencies changes few.
   private(set) var noise = 0.0
 
   /// The factors that are tried, from 1.5 to 100. They are a fixed grid, so that no machine's
@@ -222,6 +275,9 @@ struct TemperatureScaling: Sendable {
     let count = Double(classes.count)
     let frequencies = classes.reduce(into: [Int: Double]()) { $0[$1, default: 0] += 1 / count }
     let priors = classes.map { frequencies[$0] ?? 0 }
+    let changedByNoise = max(0, 1 - priors.reduce(0, +) / count)
+    let changedByUniformNoise = 1 - 1 / Double(max(2, scores[0].count))
+    let diversity = changedByNoise / changedByUniformNoise
     let tops = scores.map { $0.max() ?? 0 }
     for scale in Self.scales {
       let sums = zip(scores, tops).map { row, top in
@@ -248,7 +304,7 @@ struct TemperatureScaling: Sendable {
       guard loss < self.loss else { continue }
       self.scale = scale
       self.loss = loss
-      self.noise = noise
+      self.noise = noise * diversity
       uncertainty = sums.reduce(0) { $0 + 1 - 1 / $1 } / count
     }
   }

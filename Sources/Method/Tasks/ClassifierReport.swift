@@ -26,8 +26,28 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
     }
   }
 
+  /// What the student's early exits save, by cross-validation without the validation set.
+  public struct EarlyExits: Codable, Equatable, Sendable {
+    /// The layers after which an image may leave.
+    public var layers: [Int]
+    /// The mean cost of an image, to be compared with that of the chosen trial.
+    public var gigaflops: Double
+    /// The speed of one worker, which is scaled by FLOPs as for a `Trial`.
+    public var imagesPerSecond: Double?
+
+    public init(layers: [Int], gigaflops: Double, imagesPerSecond: Double?) {
+      self.layers = layers
+      self.gigaflops = gigaflops
+      self.imagesPerSecond = imagesPerSecond
+    }
+  }
+
   public var trials: [Trial]
   public var chosen: Trial
+  /// Whether any head adds the zero-shot scores of the class names. Absent in comd 2.0.0.
+  public var usesClassNames: Bool?
+  /// Absent if every image passes through all of the student's layers.
+  public var earlyExits: EarlyExits?
   /// Whether the encoder was fine-tuned after the heads were fitted, and the FLOPs of that.
   public var isFineTuned = false
   public var fineTuningOperations = 0.0

@@ -117,19 +117,33 @@ public struct TaskValidation: Sendable {
     let valid = images.indices.filter { images[$0].teacher != nil }
     var score = ValidationCredits(Dictionary(uniqueKeysWithValues: valid.map { ($0, 1.0) }))
     score.note = teacherPrior(teacher).note
-    guard let invalid = images.firstIndex(where: { $0.teacher == nil }) else { return score }
-    let example = String(teacher[invalid]?.text.prefix(100) ?? "").debugDescription
+    score.warning = try Self.check(
+      images.indices.map { teacher[$0] }, to: task, about: "validation")
+    return score
+  }
+
+  /// Checks the teacher's first replies, of which nil ones are missing.
+  ///
+  /// - Parameter role: what the images are for, as in "validation images".
+  /// - Returns: a warning if some replies are invalid.
+  /// - Throws: `UnusableTeacher` if most are.
+  public static func check(_ replies: [GenerationResult?], to task: ImageTask, about role: String)
+    throws -> String?
+  {
+    let invalid = replies.filter { reply in reply.flatMap { task.answer(in: $0, prior: nil) } == nil
+    }
+    guard let first = invalid.first else { return nil }
+    let example = String(first?.text.prefix(100) ?? "").debugDescription
     let problem =
-      "\(images.count - valid.count) of \(images.count) answers about the validation images are "
+      "\(invalid.count) of \(replies.count) answers about the \(role) images are "
       + "invalid or refusals, such as \(example)"
-    if 2 * valid.count < images.count {
+    if 2 * invalid.count > replies.count {
       throw UnusableTeacher(
         description:
           "models.teacher: \(problem); try another prompt or teacher in a new --dir, with --preview"
       )
     }
-    score.warning = "the teacher: \(problem); they do not count"
-    return score
+    return "the teacher: \(problem); they do not count"
   }
 
   /// The bias among the choices of a model that is not fine-tuned.

@@ -4,6 +4,12 @@ import Foundation
 // is wrong.
 
 extension Verdict {
+  public static let noValidationSentence =
+    "It has no validation set, which `comd label` does not need. For a verdict or a fallback, "
+    + "start `comd run` with the teacher, the task and `--results-from` this run."
+
+  public var hasValidationSet: Bool { agreement.student.total > 0 || unmeasuredImages != nil }
+
   /// Whether the outcome rests on human labels, and not on agreement with the teacher.
   public var restsOnLabels: Bool {
     accuracy.map { $0.isRepresentative && $0.student.total >= Self.labelsMin } ?? false
@@ -104,9 +110,12 @@ extension Verdict {
   /// outcome.
   public var cautions: [String] {
     let names = (untrainedClasses ?? []).map { String($0.prefix(60)) }
+    let knowledge =
+      classifier?.usesClassNames == true
+      ? "The student knows at most the names of these answers"
+      : "The student has not learned these answers"
     return (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
-      + WeakClass.sentence(
-        "The student has not learned these answers, which no training image has:", names)
+      + WeakClass.sentence("\(knowledge), which no training image has:", names)
   }
 
   /// Finds the classes that are significantly weak.

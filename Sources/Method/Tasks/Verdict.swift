@@ -226,7 +226,7 @@ extension Verdict {
       let own = rows.filter { $0.teacher == name }
       classes.append(agreement(name, own))
       classes[classes.count - 1].examples = training.count { $0 == name }
-      guard names.count <= Self.confusionClassesMax else { continue }
+      guard hasValidationSet, names.count <= Self.confusionClassesMax else { continue }
       confusion.append(names.map { other in own.count { $0.student?.text == other } })
     }
     fields = task.fields.map { agreement($0.joined(separator: "."), rows, at: $0) }

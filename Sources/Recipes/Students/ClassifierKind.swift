@@ -18,6 +18,7 @@ final class ClassifierKind: ActiveLearner {
   private let task: PlannedTask
   private let encoders: [ClassifierSettings.Encoder]
   private let heads: ClassHeads
+  private let classNames: ClassNameEmbedder
   /// Selecting images and fitting the classifier share the probes of the latest iteration.
   private var latest: Probing?
 
@@ -31,6 +32,7 @@ final class ClassifierKind: ActiveLearner {
     }
     self.task = task
     self.heads = heads
+    classNames = ClassNameEmbedder(heads, task)
     encoders = classifier.encoders
   }
 
@@ -45,7 +47,8 @@ final class ClassifierKind: ActiveLearner {
     let iteration = answered.iteration
     let fitted = try await run.phase(.probing(iteration)) {
       // The training images that an encoder has selected are the wrong sample for another search.
-      let kept: Int? = iteration > 1 ? try run.store.decision(Self.selectingEncoder) : nil
+      let keepsEncoder = iteration > 1 || settings.isLabeling
+      let kept: Int? = keepsEncoder ? try run.store.decision(Self.selectingEncoder) : nil
       let encoder = kept.flatMap { encoders.indices.contains($0) ? $0 : nil }
       return try await probing(on: answered, run).fitClassifier(keeping: encoder)
     }
@@ -80,7 +83,8 @@ final class ClassifierKind: ActiveLearner {
   private func probing(on answered: TrainingSet, _ run: RunContext) throws -> Probing {
     if let latest, latest.iteration == answered.iteration { return latest }
     let probing = try Probing(
-      answered.examples(), iteration: answered.iteration, heads: heads, encoders: encoders, task,
+      answered.examples(), iteration: answered.iteration, heads: heads, classNames: classNames,
+      encoders: encoders, task,
       run)
     latest = probing
     return probing
@@ -98,10 +102,13 @@ final class ClassifierKind: ActiveLearner {
     var description = StudentDescription(
       origin: "A classifier on \(outcome.layers) layers of \(Markdown.code(model)), "
         + (isFrozen ? "fitted" : "fine-tuned"),
-      usage: classifierUsage(side: outcome.side),
+      usage: classifierUsage(side: outcome.side) + (outcome.report.earlyExits?.usage ?? ""),
       classifier: report(of: outcome, examples: examples), gap: outcome.gap)
     if isFrozen {
-      description.speed = (outcome.report.chosen.imagesPerSecond, outcome.peakBytes)
+      let speedWithExits = outcome.report.earlyExits?.imagesPerSecond
+      description.speed = (
+        speedWithExits ?? outcome.report.chosen.imagesPerSecond, outcome.peakBytes
+      )
       description.features = outcome.features
     } else {
       description.baseline = try storedAnswers(of: outcome.model)

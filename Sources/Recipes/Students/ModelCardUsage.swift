@@ -2,6 +2,7 @@ import ComdDomain
 import ComdCoordinatorRuntime
 import ComdFormats
 import ComdSettings
+import ComdTasks
 
 // The section "Use" of a student's model card, for each kind of student.
 
@@ -92,6 +93,18 @@ func classifierUsage(side: Int) -> String {
   heads, too, only if `architectures` in `config.json` names such a class.
 
   """
+}
+
+extension ClassifierReport.EarlyExits {
+  var usage: String {
+    """
+
+    In comd, easy images leave the encoder early (exits after layer \
+    \(layers.map(String.init).joined(separator: ", "))), and the evaluation is of those answers. \
+    The ONNX file always runs at full depth, so it is slower, and a few of its answers differ.
+
+    """
+  }
 }
 
 extension ModelSettings {

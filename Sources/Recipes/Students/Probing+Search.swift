@@ -25,8 +25,7 @@ extension Probing {
 
   /// Compares all encoders at all depths. The workers compute only the features that this needs.
   func searchEncoders() async throws -> EncoderChoice {
-    let families = try features.encoders.map { try ClassifierConfig($0).encoder.family.name }
-    var search = EncoderSearch(families: families, images: examples.count)
+    var search = EncoderSearch(encoders: features.encoders.count, images: examples.count)
     var latestCandidates: [Int: [Candidate]] = [:]
     while true {
       try Task.checkCancellation()
@@ -36,10 +35,10 @@ extension Probing {
         try await computeFeatures(of: examples.prefix(count).images, with: encoder)
         guard examples.count == countBefore else {
           // Trials are compared image by image, so they begin again without the unreadable images.
-          search = EncoderSearch(families: families, images: examples.count)
+          search = EncoderSearch(encoders: features.encoders.count, images: examples.count)
           continue
         }
-        let candidates = try crossValidate(encoder, on: examples.prefix(count))
+        let candidates = try crossValidateDepths(of: encoder, on: examples.prefix(count))
         latestCandidates[encoder] = candidates
         search.record(candidates.map(\.trial))
       case .choose(let trial):
@@ -53,9 +52,20 @@ extension Probing {
   ///
   /// - Precondition: its features of the examples have been computed.
   func searchDepths(of encoder: Int) throws -> EncoderChoice {
-    let candidates = try crossValidate(encoder, on: examples.prefix(EncoderSearch.imagesMax))
+    let candidates = try crossValidateDepths(
+      of: encoder, on: examples.prefix(EncoderSearch.imagesMax))
     let trials = candidates.map(\.trial)
     return choice(of: EncoderSearch.choice(among: trials), among: candidates, comparedWith: trials)
+  }
+
+  /// The most accurate heads on one encoder, whatever they cost.
+  ///
+  /// - Precondition: its features of the examples have been computed.
+  func bestAtFullDepth(of encoder: Int) throws -> EncoderChoice {
+    let sample = examples.prefix(EncoderSearch.imagesMax)
+    let candidates = try crossValidate(encoder, upTo: lastLevels(of: encoder).suffix(1), on: sample)
+    let best = candidates.reduce(candidates[0]) { $1.probe.loss < $0.probe.loss ? $1 : $0 }
+    return choice(of: best.trial, among: candidates, comparedWith: [best.trial])
   }
 
   /// - Parameter candidates: those of the trial's encoder.
@@ -70,21 +80,42 @@ extension Probing {
       trial: trial, probe: chosen.probe, comparedTrials: trials, exampleCount: examples.count)
   }
 
-  /// Evaluates a probe for each range of levels that heads on this encoder may read.
-  private func crossValidate(_ encoder: Int, on sample: ProbeExamples) throws -> [Candidate] {
+  /// The last level at each depth that is worth a trial, ascending: the user's depth, or else a
+  /// third, two thirds and all of the layers.
+  private func lastLevels(of encoder: Int) throws -> [Int] {
+    let config = try features.extractor(encoder).config
+    let thirds = (1...3).map { $0 * config.encoder.layerCount / 3 }
+    let depths = features.encoders[encoder].layers.map { [$0] } ?? thirds
+    return config.featureLayers.indices.filter { depths.contains(config.featureLayers[$0]) }
+  }
+
+  /// Evaluates probes that read one of these levels, either alone or with all levels before it.
+  private func crossValidate(_ encoder: Int, upTo lastLevels: [Int], on sample: ProbeExamples)
+    throws
+    -> [Candidate]
+  {
     let extractor = try features.extractor(encoder)
     let config = extractor.config
     let sampleFeatures = try extractor.features(of: sample)
+    let names = try classNames.names(for: extractor, on: compute)
     let targets = sample.targets
-    let candidates = config.levelRanges(depth: features.encoders[encoder].layers).map { levels in
+    let ranges = lastLevels.flatMap { last in last == 0 ? [0...0] : [last...last, 0...last] }
+    return ranges.map { levels in
       let probe = LinearProbe(
-        sampleFeatures, columns: config.columns(of: levels), targets, on: compute)
+        sampleFeatures, columns: config.columns(of: levels), targets, names: names, on: compute)
       let trial = EncoderSearch.Trial(
         encoder: encoder, levels: levels, operations: config.keeping(levels).forwardOperations,
         credits: probe.credits, reducibleError: probe.reducibleError)
       return Candidate(trial: trial, probe: probe)
     }
+  }
 
+  /// Evaluates all depths of an encoder, and logs the result.
+  private func crossValidateDepths(of encoder: Int, on sample: ProbeExamples) throws -> [Candidate]
+  {
+    let candidates = try crossValidate(encoder, upTo: lastLevels(of: encoder), on: sample)
+    let extractor = try features.extractor(encoder)
+    let config = extractor.config
     let scores = candidates.map(\.trial).bestOfEachDepth.map { trial in
       let depth = config.featureLayers[trial.levels.upperBound]
       return String(format: "%.1f %% with ", 100 * trial.agreement) + "\(depth)"
@@ -99,19 +130,6 @@ extension Probing {
 }
 
 extension ClassifierConfig {
-  /// The ranges of levels that are worth a trial. At each depth, the heads read either the last
-  /// level alone, or all levels up to it.
-  ///
-  /// - Parameter depth: the number of layers, if the user has fixed it.
-  fileprivate func levelRanges(depth: Int?) -> [ClosedRange<Int>] {
-    let lastLevels = featureLayers.indices.filter { depth == nil || featureLayers[$0] == depth }
-    return lastLevels.flatMap { last in
-      let lastAlone = last...last
-      let allUpToLast = 0...last
-      return lastAlone == allUpToLast ? [lastAlone] : [lastAlone, allUpToLast]
-    }
-  }
-
   /// The part of an image's features that these levels contribute.
   fileprivate func columns(of levels: ClosedRange<Int>) -> Range<Int> {
     featureRanges[levels.lowerBound].lowerBound..<featureRanges[levels.upperBound].upperBound

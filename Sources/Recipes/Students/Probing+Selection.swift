@@ -24,15 +24,10 @@ extension Probing {
     let candidates = unused.filter { features.isReadable($0.digest) }
     if candidates.isEmpty { return [] }
 
-    // These heads read all levels, because the depth is only chosen for the final classifier.
+    // The depth is only chosen for the final classifier.
     let extractor = try features.extractor(encoder)
-    let exampleFeatures = try extractor.features(of: examples)
-    let sample = examples.prefix(EncoderSearch.imagesMax)
-    let probe = LinearProbe(
-      Array(exampleFeatures.prefix(sample.count)), columns: 0..<extractor.config.featureCount,
-      sample.targets, on: compute)
-    let linear = fitHeads(probe, on: exampleFeatures)
-    let doubts = try uncertainties(of: linear, noise: probe.noise, about: candidates, extractor)
+    let probe = try bestAtFullDepth(of: encoder).probe
+    let doubts = try uncertainties(of: probe, about: candidates, extractor)
 
     let noiseOfAnyHead = 1 - probe.noise.reduce(1) { $0 * (1 - $1) }
     let count = try batchSize(
@@ -42,17 +37,17 @@ extension Probing {
     return try pick(count, of: candidates, doubts: doubts, extractor)
   }
 
-  /// - Parameter noise: for each head, the estimated fraction of the answers that are random.
   private func uncertainties(
-    of linear: LinearHeads, noise: [Double], about candidates: [TaskSplit.Item],
-    _ extractor: FeatureExtractor
+    of probe: LinearProbe, about candidates: [TaskSplit.Item], _ extractor: FeatureExtractor
   ) throws -> [Uncertainty] {
+    let linear = fitHeads(probe, on: try extractor.features(of: examples))
     var doubts: [Uncertainty] = []
     for start in stride(from: 0, to: candidates.count, by: Self.chunkSize) {
       try Task.checkCancellation()
       let images = candidates[start...].prefix(Self.chunkSize).map(\.digest)
       doubts += try extractor.features(of: images).map { vector in
-        Uncertainty(linear.logprobs(vector.values, on: compute), noise: noise)
+        let logprobs = linear.logprobs(Array(vector.values[probe.columns]), on: compute)
+        return Uncertainty(logprobs, noise: probe.noise)
       }
     }
     return doubts

@@ -22,32 +22,39 @@ import Logging
 /// encoder is cut off after the last of them, which gives its **depth**. A **probe** has the heads'
 /// hyperparameters for one such range, and a **trial** is a probe's cross-validated agreement.
 ///
-/// `Probing+Search.swift` compares encoders and depths, and `Probing+Selection.swift` selects the
-/// teacher's next images.
+/// `Probing+Search.swift` compares encoders and depths, `Probing+Selection.swift` selects the
+/// teacher's next images, and `Probing+Exits.swift` lets easy images skip layers.
 final class Probing {
   let iteration: Int
   let heads: ClassHeads
   let task: PlannedTask
   let features: FeatureStore
+  let classNames: ClassNameEmbedder
   let compute: Compute
   /// Only `computeFeatures` changes them, by removing those whose image is unreadable.
   private(set) var examples: ProbeExamples
   /// Selecting images and fitting the classifier may both need the search, which is slow.
   private var latestSearch: EncoderChoice?
+  /// The fraction of the examples that earlier heads have selected for their small margins.
+  private let selectedShare: Double
 
   var log: Logger { task.inputs.log }
 
   /// - Throws: `PreparationError.model` if there are too few examples.
   init(
-    _ answered: [TaskExample], iteration: Int, heads: ClassHeads,
+    _ answered: [TaskExample], iteration: Int, heads: ClassHeads, classNames: ClassNameEmbedder,
     encoders: [ClassifierSettings.Encoder], _ task: PlannedTask, _ run: RunContext
   ) throws {
     self.iteration = iteration
     self.heads = heads
     self.task = task
+    self.classNames = classNames
     features = FeatureStore(encoders, reusesStoredExtractors: iteration > 1, task, run)
     compute = try Compute(threads: defaultThreads())
     examples = ProbeExamples(answered, heads: heads, seed: task.settings.method.seed)
+    let selectsByMargin = task.settings.method.selection == .margin
+    let selected = answered.count { selectsByMargin && $0.image.iteration > 1 }
+    selectedShare = Double(selected) / Double(max(1, answered.count))
     warnOfInexpressibleAnswers(in: answered)
     try requireEnoughExamples()
   }
@@ -58,20 +65,36 @@ final class Probing {
   func fitClassifier(keeping encoder: Int?) async throws -> FittedClassifier {
     let choice = try await chooseEncoderAndDepth(keeping: encoder)
     let extractor = try features.extractor(choice.trial.encoder)
-    let config = extractor.config.keeping(choice.trial.levels)
-
     let exampleFeatures = try extractor.features(of: examples)
-    let linear = fitHeads(choice.probe, on: exampleFeatures)
-    let model = try publishClassifier(config, from: extractor, with: linear)
-    try answerValidationSet(as: model, with: linear, reading: choice.probe.columns, of: extractor)
+    var student = ProbedStudent(
+      config: extractor.config.keeping(choice.trial.levels),
+      heads: fitHeads(choice.probe, on: exampleFeatures), columns: choice.probe.columns)
 
+    // Among related images, cross-validation would also overrate the exits.
     let gap = findGap(of: choice.probe, on: exampleFeatures)
-    let outcome = try ProbingOutcome(of: choice, model: model, gap: gap, features)
+    if gap == nil { student = try await addingEarlyExits(to: student, choice) }
+
+    let model = try publish(student, from: extractor)
+    try answerValidationSet(as: model, with: student, from: extractor)
+    let outcome = try ProbingOutcome(of: choice, student, model: model, gap: gap, features)
     try task.store.setValue(ProbingOutcome.fact(iteration: iteration), outcome)
-    log.notice("the student is \(extractor.name(with: config))")
+    logStudent(outcome.report)
 
     let dataset = try task.store.blobs.put(encode(examples.fineTuningSamples))
     return FittedClassifier(model: model, dataset: dataset, samples: examples.count)
+  }
+
+  private func logStudent(_ report: ClassifierReport) {
+    let usesNames = report.usesClassNames == true
+    log.notice(
+      "the student is \(report.chosen.student)\(usesNames ? ", with the class names" : "")")
+    if !usesNames, !task.options.descriptions.isEmpty {
+      log.warning(
+        """
+        the descriptions of the classes are not used: they need all layers of a SigLIP 2 encoder, \
+        and have to help in cross-validation
+        """)
+    }
   }
 
   // MARK: Choosing the encoder
@@ -89,7 +112,8 @@ final class Probing {
   private func chooseEncoderAndDepth(keeping encoder: Int?) async throws -> EncoderChoice {
     if let encoder {
       try await computeFeatures(of: examples.images + task.validation.images, with: encoder)
-      return try searchDepths(of: encoder)
+      // A certificate pays for each error with requests, so labeling trades no accuracy for depth.
+      return try task.settings.isLabeling ? bestAtFullDepth(of: encoder) : searchDepths(of: encoder)
     }
     while true {
       let choice = try await bestEncoder()
@@ -117,21 +141,23 @@ final class Probing {
   ///
   /// - Parameter exampleFeatures: (examples, features).
   func fitHeads(_ probe: LinearProbe, on exampleFeatures: [[Float]]) -> LinearHeads {
-    let fitted = probe.fit(exampleFeatures, examples.targets, on: compute)
+    // Cross-validation on selected images makes the heads underconfident about the others, which
+    // costs a certificate requests. The correction was measured: docs/log/labeling.md.
+    let sharpening = task.settings.isLabeling ? 1 + selectedShare / 4 : 1
+    let fitted = probe.fit(exampleFeatures, examples.targets, sharpening: sharpening, on: compute)
     return LinearHeads(sizes: heads.sizes, weight: fitted.weight, bias: fitted.bias)
   }
 
-  /// - Parameter encoder: the extractor's config, with only the levels that the heads read.
   /// - Returns: the digest of the classifier's manifest.
-  private func publishClassifier(
-    _ encoder: ClassifierConfig, from extractor: FeatureExtractor, with linear: LinearHeads
-  ) throws -> Digest {
-    var config = encoder
+  private func publish(_ student: ProbedStudent, from extractor: FeatureExtractor) throws -> Digest
+  {
+    var config = student.config
     config.headSizes = heads.sizes
     config.labels = heads.labels
     return try task.inputs.preparation.publish(pinned: nil) { folder in
       let classifier = try Model.classifier(
-        config, from: extractor.source, heads: linear, pixelMapping: task.options.pixelMapping)
+        config, from: extractor.source, heads: student.heads,
+        pixelMapping: task.options.pixelMapping)
       try classifier.save(folder: folder, precision: .f16)
     }
   }
@@ -139,13 +165,12 @@ final class Probing {
   /// Stores the answers that a worker would give, so that none has to load the classifier for its
   /// evaluation.
   private func answerValidationSet(
-    as model: Digest, with linear: LinearHeads, reading columns: Range<Int>,
-    of extractor: FeatureExtractor
+    as model: Digest, with student: ProbedStudent, from extractor: FeatureExtractor
   ) throws {
     let images = task.validation.images.filter(features.isReadable)
     let form = task.classifierPrompt.form
     let replies = try extractor.features(of: images).map { vector in
-      try linear.result(for: Array(vector.values[columns]), in: form, on: compute)
+      try student.heads.result(for: student.features(in: vector), in: form, on: compute)
     }
     try task.keep(replies, about: images, of: model)
   }

@@ -46,7 +46,10 @@ struct ProbingOutcome: Codable {
 
   static func fact(iteration: Int) -> String { "probing_\(iteration)" }
 
-  init(of choice: EncoderChoice, model: Digest, gap: AgreementGap?, _ store: FeatureStore) throws {
+  init(
+    of choice: EncoderChoice, _ student: ProbedStudent, model: Digest, gap: AgreementGap?,
+    _ store: FeatureStore
+  ) throws {
     let costs = try store.costs()
     func describe(_ trial: EncoderSearch.Trial) throws -> ClassifierReport.Trial {
       let extractor = try store.extractor(trial.encoder)
@@ -61,13 +64,22 @@ struct ProbingOutcome: Codable {
     report = ClassifierReport(trials: trials, chosen: chosen)
 
     let extractor = try store.extractor(choice.trial.encoder)
-    let config = extractor.config.keeping(choice.trial.levels)
+    let config = student.config
+    report.usesClassNames = choice.probe.usesNames
+    if let cost = student.costWithExits {
+      var average = choice.trial
+      average.operations *= cost
+      let estimate = try describe(average)
+      report.earlyExits = ClassifierReport.EarlyExits(
+        layers: config.earlyExits.map { config.featureLayers[$0.level] },
+        gigaflops: estimate.gigaflops, imagesPerSecond: estimate.imagesPerSecond)
+    }
     encoder = extractor.modelName
     side = config.encoder.imageSize
     layers = config.encoder.layerCount
     features = StoredFeatures(
       extractor: extractor.model, count: extractor.config.featureCount,
-      offset: choice.probe.columns.lowerBound)
+      offset: student.columns.lowerBound)
     peakBytes = costs[extractor.model].peakBytes
     self.model = model
     self.costs = costs

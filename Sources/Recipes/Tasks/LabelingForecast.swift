@@ -9,7 +9,7 @@ import Logging
 struct LabelingForecast {
   private static let hasWarnedFact = "warned_of_cost"
   /// The first forecasts are high even where the student learns well.
-  private static let firstTrustedIteration = 4
+  private static let trustedExamplesMin = 300
 
   private let task: PlannedTask
   private let agreement: Double
@@ -41,7 +41,7 @@ struct LabelingForecast {
       the student improves
       """)
     let savesLessThanQuarter = 4 * total > 3 * split.images
-    if iteration >= Self.firstTrustedIteration, savesLessThanQuarter {
+    if uncertainty.examples >= Self.trustedExamplesMin, savesLessThanQuarter {
       try warnOnce(noise: uncertainty.noise)
     }
     return count

@@ -33,6 +33,9 @@ struct PlannedTask: Sendable {
 
   // MARK: Validation
 
+  /// By default, the classifier of `comd label` has none, because the certificate measures it.
+  var hasValidationSet: Bool { !plan.split.validation.isEmpty }
+
   /// The teacher's replies about `validation.images`, by index.
   func teacherValidationReplies() throws -> [Int: GenerationResult] {
     try store.results(of: .evaluation(.teacher, set: inputs.validationIndex, iteration: 0))
@@ -55,7 +58,22 @@ struct PlannedTask: Sendable {
         if subject == .teacher { return try validation.score(teacher: teacher) }
         let answers = validation.answers(in: replies, isZeroShot: iteration == 0)
         return validation.score(student: answers, teacher: teacher)
-      })
+      },
+      teacherCount: { try mayCalibrateTeacher() ? images.count : plan.split.evaluation.count })
+  }
+
+  /// Calibration needs the probabilities of the choices. An endpoint is therefore sent the prior
+  /// images only after one of its first replies has had them.
+  private func mayCalibrateTeacher() throws -> Bool {
+    if settings.endpoints[.teacher] == nil { return true }
+    let replies = try hasValidationSet ? teacherValidationReplies() : firstTrainingReplies()
+    return replies.values.contains { !$0.choiceLogprobs.isEmpty }
+  }
+
+  /// The teacher's replies about the first iteration's images, by `TrainingImage.number`.
+  private func firstTrainingReplies() throws -> [Int: GenerationResult] {
+    let numbers = Set(try store.trainingImages(upTo: 1).map(\.number))
+    return try store.results(of: .imageAnswers).filter { numbers.contains($0.key) }
   }
 
   /// Stores replies that this process has computed for a student that reads no text. Requests about

@@ -50,6 +50,14 @@ extension TaskResults {
     if let accuracy = verdict.accuracy {
       rows += [row("Accuracy", accuracy.student), row("The teacher's accuracy", accuracy.teacher)]
     }
+    let measurements = """
+      Measured on validation images, in \(task.studentPrecision.rawValue).
+
+      | | | 95 % interval | Images |
+      |---|---:|---:|---:|
+      \(rows.compactMap(\.self).joined(separator: "\n"))
+      \(verdict.modelCardTags)
+      """
     let answers =
       definition.choices.map { "One of:\n\n" + Markdown.block($0.names.joined(separator: "\n")) }
       ?? definition.schema.map { "A JSON document of this schema:\n\n" + Markdown.block($0) }
@@ -76,12 +84,7 @@ extension TaskResults {
 
       \(verdict.modelCardLine)
 
-      Measured on validation images, in \(task.studentPrecision.rawValue).
-
-      | | | 95 % interval | Images |
-      |---|---:|---:|---:|
-      \(rows.compactMap(\.self).joined(separator: "\n"))
-      \(verdict.modelCardTags)
+      \(verdict.hasValidationSet ? measurements : Verdict.noValidationSentence + "\n")
       ## Use
 
           comd predict THIS_FOLDER photos --out answers.jsonl

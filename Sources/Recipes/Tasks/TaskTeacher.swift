@@ -27,10 +27,19 @@ struct TaskTeacher {
     try await run.phase(.answering(iteration)) {
       let earlier = images.filter { $0.iteration < iteration }
       try await run.askTeacher(requests(about: new), after: requests(about: earlier))
+      if iteration == 1, !task.hasValidationSet { try await checkReplies(about: new) }
     }
     let iterations = task.settings.trainingScope.iterations(upTo: iteration)
     let trainedOn = images.filter { iterations.contains($0.iteration) }
     return TrainingSet(trainedOn, iteration: iteration, of: task)
+  }
+
+  /// Stops the run if most replies are invalid, as the validation set otherwise does.
+  private func checkReplies(about images: [TrainingImage]) async throws {
+    let stored = try run.store.results(of: .imageAnswers)
+    let replies = images.filter { $0.label == nil }.map { stored[$0.number] }
+    let warning = try TaskValidation.check(replies, to: task.definition, about: "first")
+    if let warning { await run.show(.warning(warning)) }
   }
 
   private func requests(about images: [TrainingImage]) -> Requests {

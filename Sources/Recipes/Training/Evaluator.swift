@@ -19,6 +19,8 @@ struct ValidationSet {
   /// It may throw if the teacher's replies show that the run should not continue.
   var score:
     (Replies, EvaluationSubject, _ iteration: Int, _ teacher: Replies) throws -> ValidationCredits
+  /// How many of the first questions the teacher gets, given its replies so far; nil for all.
+  var teacherCount: (() throws -> Int)?
 }
 
 /// Scores students on the benchmarks and on the validation set. This is not in the paper's loop.
@@ -47,12 +49,17 @@ final class Evaluator {
       if !earlierValidations.isEmpty {
         try await run.ask(earlierValidations, toleratesFailures: true)
       }
-      try await run.ask(evaluations.map { requests(of: $0, iteration: iteration) })
+      // The teacher's first replies may show that it needs the other questions too.
+      var teacherCount: Int?
+      repeat {
+        teacherCount = try validation?.teacherCount?()
+        try await run.ask(evaluations.map { try requests(of: $0, iteration: iteration) })
+      } while try validation?.teacherCount?() != teacherCount
       for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
       try inputs.writeReport()
     }
     let validations = evaluations.filter { $0.set == inputs.validationIndex }
-    earlierValidations += validations.map { requests(of: $0, iteration: iteration) }
+    earlierValidations += try validations.map { try requests(of: $0, iteration: iteration) }
   }
 
   /// Whether the last iterations, up to this one, have gained next to nothing in validation.
@@ -86,10 +93,11 @@ final class Evaluator {
     return evaluations
   }
 
-  private func requests(of evaluation: Evaluation, iteration: Int) -> Requests {
+  private func requests(of evaluation: Evaluation, iteration: Int) throws -> Requests {
     let array = JobArray.evaluation(evaluation.subject, set: evaluation.set, iteration: iteration)
     if let validation, evaluation.set == inputs.validationIndex {
-      return Requests(array, count: validation.count) { item in
+      let count = evaluation.subject == .teacher ? try validation.teacherCount?() : nil
+      return Requests(array, count: count ?? validation.count) { item in
         "\(item + 1) of \(RunReport.validationSet)"
       } request: { item in
         validation.request(item, evaluation.subject, evaluation.model, iteration)

@@ -99,6 +99,46 @@ struct ClassifierTests {
     }
   }
 
+  @Test(
+    "gives the same features to the images that stay, whichever others leave the batch",
+    arguments: names, [0, 1])
+  func leaving(name: String, leaver: Int) throws {
+    let config = try config(name)
+    let images = try images("\(name)/pixel_values")
+    let encoder = try PooledEncoder(model(name, config), on: compute)
+    var expected = encoder.features(of: images)
+    expected[leaver] = Array(expected[leaver][config.featureRanges[0]])
+    let found = encoder.features(of: images + images) { $0 == expected[leaver] }
+    #expect(found == expected + expected)
+  }
+
+  @Test("answers at an early exit only if all of its heads are sure", arguments: [2.5, 3.5])
+  func earlyExit(margin: Double) throws {
+    let plain = try withHeads("siglip")
+    var config = try #require(plain.config.classifier)
+    var heads = try #require(LinearHeads(plain))
+    let features = try PooledEncoder(plain, on: compute)
+      .features(of: images("siglip/pixel_values"))[0]
+    let early = Array(features[config.featureRanges[0]])
+    // The margins of these heads are 9 and 3.
+    let exit = LinearHeads(
+      sizes: [3, 2], weight: FloatBuffer(zeros: 5 * early.count),
+      bias: FloatBuffer([0, 9, 0, 3, 0]))
+    let leaves = margin < 3
+    let expected =
+      leaves ? exit.logprobs(early, on: compute) : heads.logprobs(features, on: compute)
+
+    config.earlyExits = [.init(level: 0, margin: margin)]
+    heads.earlyExits = [.init(exit, margin: margin)]
+    let folder = try TemporaryFolder()
+    try Model.classifier(config, from: "\(fixtures)/encoders/siglip", heads: heads)
+      .save(folder: folder.path)
+    for loaded in try [LinearHeads(Model.load(folder.path)), LinearHeads(ModelFiles(folder.path))] {
+      #expect(loaded?.exits(after: early, on: compute) == leaves)
+      #expect(loaded?.logprobs(features, on: compute) == expected)
+    }
+  }
+
   @Test("keeps its config, and its heads in f32, when it is saved in f16", arguments: names)
   func saving(name: String) throws {
     let (model, folder) = try (withHeads(name), TemporaryFolder())
@@ -116,6 +156,8 @@ struct ClassifierTests {
       ("config.json", #""head_sizes"#, #""head_sizes": [4, 2], "x"#),
       ("config.json", #""attention_pooling": false"#, #""attention_pooling": true"#),
       ("config.json", #""format_version": 1"#, #""format_version": 2"#),
+      ("config.json", #""head_sizes"#, #""early_exits": {"2": 1}, "head_sizes"#),
+      ("config.json", #""head_sizes"#, #""early_exits": {"1": 1}, "head_sizes"#),
       ("preprocessor_config.json", #""height": 20"#, #""height": 24"#),
     ])
   func invalid(file: String, old: String, new: String) throws {

@@ -9,13 +9,12 @@ struct EncoderSearchTests {
   ///
   /// - Returns: the chosen one, and the images of each evaluation.
   private func search(
-    _ accuracies: [Double], noise: Double = 0, images: Int = 750, seed: UInt64 = 1,
-    families: [String]? = nil
+    _ accuracies: [Double], noise: Double = 0, images: Int = 750, seed: UInt64 = 1
   )
     -> (chosen: Int, steps: [[Int]])
   {
     var (search, steps) = (
-      EncoderSearch(families: families ?? accuracies.indices.map(String.init), images: images),
+      EncoderSearch(encoders: accuracies.count, images: images),
       [[Int]]()
     )
     while steps.count < 20 {
@@ -52,11 +51,17 @@ struct EncoderSearchTests {
     #expect(search([0.5, 0.9, 0.7]) == (1, [[0, 250], [1, 250], [2, 250], [1, 750]]))
   }
 
-  @Test("skips a larger encoder only if its family is far behind")
-  func families() {
-    #expect(
-      search([0.5, 0.9, 0.6], families: ["a", "b", "a"]).steps == [[0, 250], [1, 250], [1, 750]])
-    #expect(search([0.86, 0.9, 0.95], families: ["a", "b", "a"]).chosen == 2)
+  @Test(
+    "takes a much slower encoder only for a significant gain",
+    arguments: [(2.0, 9, 6, 1), (10, 9, 6, 0), (10, 3, 0, 1), (10, 30, 24, 1)])
+  func muchSlower(operations: Double, wins: Int, losses: Int, expected: Int) {
+    func trial(_ encoder: Int, _ operations: Double, errors: Range<Int>) -> EncoderSearch.Trial {
+      .init(
+        encoder: encoder, levels: 0...0, operations: operations,
+        credits: (0..<200).map { errors.contains($0) ? 0 : 1 }, reducibleError: 0.1)
+    }
+    let trials = [trial(0, 1, errors: 0..<wins), trial(1, operations, errors: 100..<100 + losses)]
+    #expect(EncoderSearch.choice(among: trials).encoder == expected)
   }
 
   @Test("has no pilot for few images or one encoder, and compares on at most 2,000")
@@ -68,7 +73,7 @@ struct EncoderSearchTests {
   @Test("mostly takes the faster of two equal encoders, and a slower one that gains three points")
   func choice() {
     let seeds: ClosedRange<UInt64> = 1...200
-    #expect(seeds.count { search([0.9, 0.9], seed: $0).chosen == 0 } >= 160)
-    #expect(seeds.count { search([0.87, 0.9], seed: $0).chosen == 1 } >= 190)
+    #expect(seeds.count { search([0.9, 0.9], seed: $0).chosen == 0 } >= 180)
+    #expect(seeds.count { search([0.87, 0.9], seed: $0).chosen == 1 } >= 180)
   }
 }

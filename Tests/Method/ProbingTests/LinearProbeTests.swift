@@ -102,6 +102,46 @@ struct LinearProbeTests {
     #expect((0..<100).allSatisfy { _ in best(logits(heads, clouds.point(of: 3))) != 3 })
   }
 
+  /// Names for the last 100 of 120 features, and points whose embeddings are near their name.
+  private func named(_ classes: [Int], seed: UInt64, namesSeed: UInt64 = 0) -> (
+    points: [[Float]], names: ClassNames
+  ) {
+    func directions(seed: UInt64) -> [[Float]] {
+      var random = SeededRandom(seed: seed, "names")
+      return (0..<20).map { _ in (0..<100).map { _ in Float(random.unit() - 0.5) } }
+    }
+    let centers = directions(seed: 0).map { Array(repeating: 0, count: 20) + $0 }
+    var random = SeededRandom(seed: seed)
+    let points = classes.map { centers[$0].map { $0 + 2 * Float(random.unit() - 0.5) } }
+    return (points, ClassNames(embeddings: directions(seed: namesSeed), columns: 20..<120))
+  }
+
+  /// The accuracy on new points of all 20 classes, of heads that read the features from 10 on.
+  private func accuracy(trainedOn answers: [Int], namesSeed: UInt64?) -> Double {
+    let (points, names) = named(answers, seed: 1, namesSeed: namesSeed ?? 0)
+    let targets = Clouds(classes: 20, dimensions: 120).targets(answers)
+    let heads = LinearProbe(
+      points, columns: 10..<120, targets, names: namesSeed == nil ? nil : names, on: compute
+    ).fit(points, targets, on: compute)
+    let new = named((0..<1_000).map { $0 % 20 }, seed: 2).points
+    let right = new.indices.count { best(logits(heads, Array(new[$0][10...]))) == $0 % 20 }
+    return Double(right) / 1_000
+  }
+
+  @Test("predicts classes without an example from their names")
+  func names() {
+    let halfOfTheClasses = (0..<30).map { $0 % 10 }
+    #expect(accuracy(trainedOn: halfOfTheClasses, namesSeed: nil) <= 0.5)
+    #expect(accuracy(trainedOn: halfOfTheClasses, namesSeed: 0) > 0.95)
+  }
+
+  @Test("loses nothing to names that mean nothing", arguments: 1...5)
+  func meaninglessNames(seed: Int) {
+    let answers = (0..<200).map { $0 % 20 }
+    let withoutNames = accuracy(trainedOn: answers, namesSeed: nil)
+    #expect(accuracy(trainedOn: answers, namesSeed: UInt64(seed)) >= withoutNames - 0.01)
+  }
+
   @Test("uses the teacher's probabilities only if they help", arguments: [true, false])
   func probabilities(areInformative: Bool) {
     var clouds = Clouds(classes: 2, dimensions: 60, separation: 0)

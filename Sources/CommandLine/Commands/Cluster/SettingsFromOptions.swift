@@ -20,6 +20,14 @@ struct SettingsFromOptions: ParsableArguments {
   var student: String?
   @Flag(help: "For a classifier: also fine-tune its encoder, which takes much longer.")
   var finetuneEncoder = false
+  // A class may begin with a minus sign.
+  @Option(
+    parsing: .unconditionalSingleValue,
+    help: ArgumentHelp(
+      "For a classifier: what a class looks like, if its name says little, as in 'PET=a plastic "
+        + "bottle'. For a schema, a class is 'field: value'. May be repeated.",
+      valueName: "class=text"))
+  var describe: [String] = []
   @Option(help: "The folder of images.", completion: .directory)
   var images: String?
   @OptionGroup var asked: TaskOptions
@@ -62,7 +70,8 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "How many images or instructions are kept out of training (with --prompt, default: a "
-        + "quarter, up to 200; of over 2,000, a tenth, up to 1,000).", valueName: "count"))
+        + "quarter, up to 200; of over 2,000, a tenth, up to 1,000; none for the "
+        + "classifier of `comd label`).", valueName: "count"))
   var validationSize: Int?
   @Option(
     help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
@@ -97,7 +106,19 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(help: "The seed of the split, of training and of sampling (default: 1).")
   var seed: UInt64?
 
+  /// The last equals sign separates the two parts, so that a class name may contain one.
+  private var descriptions: [String: String] {
+    describe.reduce(into: [:]) { descriptions, text in
+      guard let parts = text.wholeMatch(of: /(.+)=\s*([^=\s][^=]*)/) else { return }
+      descriptions[String(parts.1)] = String(parts.2)
+    }
+  }
+
   func validate() throws {
+    guard descriptions.count == describe.count else {
+      throw ValidationError(
+        "--describe takes each class once, with a text: 'PET=a plastic bottle'.")
+    }
     try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
     if let teacher, !Teacher(teacher).isEndpoint { try requireModel("--teacher", teacher) }
     if let student, student != ClassifierSettings.automatic {
@@ -139,6 +160,7 @@ struct SettingsFromOptions: ParsableArguments {
     options.instructions = instructions
     options.instructionsPerImage = instructionsPerImage
     options.finetunesEncoder = finetuneEncoder
+    options.descriptions = descriptions
     options.preset = preset
     options.seed = seed
     options.imageOptions = asked.imageOptions

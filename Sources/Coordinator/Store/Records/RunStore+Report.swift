@@ -32,7 +32,8 @@ extension RunStore {
 extension Database {
   fileprivate func report(run: String, sets: [String], now: Date) throws -> RunReport {
     let trainings = try trainings()
-    let scores = try evaluations()
+    // An empty set has no accuracy, and must not appear as 0 %.
+    let scores = try evaluations().filter { $0.items > 0 }
     let phase = try phase()
     func named(_ score: EvaluationScore) -> RunReport.Evaluation {
       RunReport.Evaluation(score, set: sets.indices.contains(score.set) ? sets[score.set] : "")

@@ -4,7 +4,7 @@ import ComdModelTypes
 
 extension ClassifierConfig {
   /// A feature extractor, from the config of any model that has a vision encoder. Reads no weights.
-  /// Its feature layers are at a third, two thirds and all of the encoder's depth.
+  /// It has a feature layer after each sixth of the encoder's depth.
   ///
   /// - Parameters:
   ///   - side: of the input in pixels, rounded down to whole patches; nil for the encoder's own,
@@ -33,7 +33,7 @@ extension ClassifierConfig {
     let pools = layers == depth && model.vlm == nil ? try encoder.hasPooling(in: folder) : false
     encoder.imageSize = side / patch * patch
     encoder.layerCount = layers
-    let earlier = Set([depth / 3, 2 * depth / 3]).filter((1..<layers).contains).sorted()
+    let earlier = Set((1...5).map { $0 * depth / 6 }).filter((1..<layers).contains).sorted()
     self.init(encoder: encoder, featureLayers: earlier + [layers], hasAttentionPooling: pools)
   }
 }
@@ -67,11 +67,11 @@ extension Model {
       .resize(
         into: positions, FloatBuffer(source.floats(table.name)), columns: columns, on: Compute())
     var added = [(TensorShape(name: table.name, shape: table.shape), positions.array)]
-    if let heads {
-      var values = [heads.weight, heads.bias][...]
-      _ = LinearTensors(headsOf: config) {
-        added.append((TensorShape(name: $0, shape: $1), values.removeFirst().array))
-      }
+    let headParameters = ParameterLayout(.classifier(config)).parameters.filter {
+      $0.part == .heads
+    }
+    for (parameter, values) in zip(headParameters, heads?.tensors ?? []) {
+      added.append((TensorShape(name: parameter.name, shape: parameter.shape), values.array))
     }
     processor.resize = .exact(.init(height: encoder.imageSize, width: encoder.imageSize))
     processor.normalization = (stored.imageProcessor ?? processor).normalization

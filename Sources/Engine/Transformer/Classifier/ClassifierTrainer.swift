@@ -61,7 +61,7 @@ public final class ClassifierTrainer {
   {
     let arena = encoder.tower.arena
     let rows = samples.count
-    let state = encoder.forward(samples.map(\.image), keepsLayers: true)
+    let state = encoder.forward(samples.map(\.image))
     // This buffer first holds the logits, which are then replaced by their gradient.
     let logits = arena.floats(rows * heads.bias.count)
     linear(

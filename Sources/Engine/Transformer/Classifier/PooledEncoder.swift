@@ -37,38 +37,96 @@ public struct PooledEncoder {
 
   /// No image affects the result of another, and neither does the number of threads.
   ///
-  /// - Parameter images: from `Model.classifierInput`.
-  /// - Returns: (images, `config.featureCount`).
-  public func features(of images: [PixelValues]) -> [[Float]] {
+  /// - Parameters:
+  ///   - images: from `Model.classifierInput`.
+  ///   - exits: is given an image's features so far after each feature layer, and returns whether
+  ///     the image skips the remaining layers.
+  /// - Returns: (images, `config.featureCount`), with fewer features for an image that has left.
+  public func features(of images: [PixelValues], exits: ([Float]) -> Bool = { _ in false })
+    -> [[Float]]
+  {
     if images.isEmpty { return [] }
+    requireInputSize(of: images)
     return tower.arena.scope {
-      forward(images, keepsLayers: false).features.split(into: images.count).map(\.array)
+      var features = [[Float]](repeating: [], count: images.count)
+      var remaining = Array(images.indices)
+      var tokens = tower.inputTokens(of: images, grid: grid)
+      for level in config.featureLayers.indices where !remaining.isEmpty {
+        let added = advance(tokens, ofImages: remaining.count, to: level)
+        for (image, values) in zip(remaining, added) { features[image] += values }
+
+        // The images that stay move to the front of the batch.
+        let slots = tokens.split(into: remaining.count)
+        let staying = remaining.indices.filter { !exits(features[remaining[$0]]) }
+        for (slot, source) in staying.enumerated() where slot != source {
+          slots[slot].copy(from: slots[source])
+        }
+        tokens = tokens[0..<staying.count * slots[0].count]
+        remaining = staying.map { remaining[$0] }
+      }
+      return features
     }
   }
 
-  func forward(_ images: [PixelValues], keepsLayers: Bool) -> State {
+  /// Runs the layers from the previous feature layer to this one, in place.
+  ///
+  /// - Returns: for each image, the features that this level contributes.
+  private func advance(_ tokens: FloatBuffer, ofImages count: Int, to level: Int) -> [[Float]] {
+    let grids = Array(repeating: grid, count: count)
+    let layout = AttentionLayout.full(grids.map(tower.rows))
+    let rotary = tower.rotary(grids)
+    let firstLayer = level == 0 ? 0 : config.featureLayers[level - 1]
+    for layer in tower.weights.layers[firstLayer..<config.featureLayers[level]] {
+      tower.apply(layer, to: tokens, layout, rotary)
+    }
+    let range = config.featureRanges[level]
+    return tower.arena.scope {
+      let features = tower.arena.floats(count * config.featureCount)
+      _ = pool(tokens, into: features, range)
+      return features.split(into: count).map { $0[range].array }
+    }
+  }
+
+  /// Runs all layers, and keeps their activations for `backward`.
+  func forward(_ images: [PixelValues]) -> State {
+    requireInputSize(of: images)
+    let grids = images.map { _ in ImageGrid(patches: grid, tileCount: 1) }
+    let state = tower.forward(images, grids: grids, keepsLayers: true)
+    let features = tower.arena.floats(images.count * config.featureCount)
+    var pooled: PoolingState?
+    for (output, range) in levels(of: state.output) { pooled = pool(output, into: features, range) }
+    return State(tower: state, pooling: pooled, features: features)
+  }
+
+  /// Computes a feature layer's `range` of the features, (images, featureCount), from its output.
+  ///
+  /// - Returns: the activations of attention pooling, if this layer has it.
+  private func pool(_ output: FloatBuffer, into features: FloatBuffer, _ range: Range<Int>)
+    -> PoolingState?
+  {
+    let images = features.count / config.featureCount
+    let normed = tower.arena.floats(output.count)
+    tower.norm(outputNorm(tower.weights), output, into: normed)
+    var pooled: PoolingState?
+    if let pooling, range.upperBound == config.featureCount {
+      pooled = tower.pool(normed, images: images, pooling)
+    }
+    let summaries = pooled?.output.split(into: images)
+    for (index, image) in parts(of: normed, features, range).enumerated() {
+      image.summary.copy(from: summaries?[index] ?? image.classToken)
+      image.mean.fill(0)
+      addColumnSums(into: image.mean, image.patches, on: tower.compute)
+      scale(image.mean, by: 1 / Float(grid.count), on: tower.compute)
+    }
+    return pooled
+  }
+
+  private var grid: PatchGrid { PatchGrid(rows: tower.side, columns: tower.side) }
+
+  private func requireInputSize(of images: [PixelValues]) {
     let side = config.encoder.imageSize
     precondition(
       images.allSatisfy { $0.values.count == 3 * side * side }, "\(side) pixels expected")
-    let grid = ImageGrid(patches: PatchGrid(rows: tower.side, columns: tower.side), tileCount: 1)
-    let state = tower.forward(images, grids: images.map { _ in grid }, keepsLayers: keepsLayers)
-    let features = tower.arena.floats(images.count * config.featureCount)
-    features.fill(0)
-    var pooled: PoolingState?
-    for (output, range) in levels(of: state.output) {
-      let normed = tower.arena.floats(output.count)
-      tower.norm(outputNorm(tower.weights), output, into: normed)
-      if let pooling, range.upperBound == config.featureCount {
-        pooled = tower.pool(normed, images: images.count, pooling)
-      }
-      let summaries = pooled?.output.split(into: images.count)
-      for (index, image) in parts(of: normed, features, range).enumerated() {
-        image.summary.copy(from: summaries?[index] ?? image.classToken)
-        addColumnSums(into: image.mean, image.patches, on: tower.compute)
-        scale(image.mean, by: 1 / Float(grid.patches.count), on: tower.compute)
-      }
-    }
-    return State(tower: state, pooling: pooled, features: features)
   }
 
   /// - Parameters:
@@ -145,5 +203,11 @@ extension ClassifierConfig {
   /// FLOPs of the forward pass for one image, without pooling and heads.
   public var forwardOperations: Double {
     encoder.forwardOperations(patches: encoder.patchCount, layers: encoder.layerCount)
+  }
+
+  /// The same for an image that has left after this many features.
+  public func forwardOperations(features count: Int) -> Double {
+    let level = featureRanges.firstIndex { $0.upperBound >= count } ?? featureLayers.count - 1
+    return encoder.forwardOperations(patches: encoder.patchCount, layers: featureLayers[level])
   }
 }

@@ -50,13 +50,17 @@ extension VisionTensors<FloatBuffer> {
     var tensors = self
     tensors.patches.pack(packing)
     for index in layers.indices.prefix(layersUsed) {
-      for part in layers[index].queryKeyValue.indices {
-        tensors.layers[index].queryKeyValue[part].pack(packing)
-      }
-      tensors.layers[index].output.pack(packing)
-      tensors.layers[index].first.pack(packing)
-      tensors.layers[index].second.pack(packing)
+      tensors.layers[index] = layers[index].packed(packing)
     }
+    return tensors
+  }
+}
+
+extension VisionLayerTensors<FloatBuffer> {
+  func packed(_ packing: Packing) -> Self {
+    var tensors = self
+    for part in queryKeyValue.indices { tensors.queryKeyValue[part].pack(packing) }
+    for layer in [\Self.output, \.first, \.second] { tensors[keyPath: layer].pack(packing) }
     return tensors
   }
 }

@@ -52,6 +52,7 @@ public struct ParameterLayout: Sendable {
       _ = VisionTensors(config.prefixes.tower, classifier.encoder, visit(.vision))
       _ = PoolingTensors(classifier, visit(.vision))
       _ = LinearTensors(headsOf: classifier, visit(.heads))
+      for exit in classifier.earlyExits { _ = LinearTensors(exit, of: classifier, visit(.heads)) }
     case .visionLanguage(let vlm):
       _ = VisionTensors(vlm.prefixes.tower, vlm.tower) { name, shape in
         visit(vlm.isUsed(name) ? .vision : .unused)(name, shape)

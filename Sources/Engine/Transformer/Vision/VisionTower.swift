@@ -35,11 +35,10 @@ extension ModelConfig {
 /// The forward and backward pass of a vision encoder, up to the last layer whose output is read.
 ///
 /// Use an instance from one thread only: its arena is not synchronised.
-struct VisionTower {
+struct VisionTower: TransformerEncoder {
   let config: VisionConfig
   let outputs: TowerOutputs
   let weights: VisionTensors<FloatBuffer>
-  let shape: AttentionShape
   let compute: Compute
   let arena: Arena
   let cached: CachedTower?
@@ -63,21 +62,15 @@ struct VisionTower {
       isPacked || !coded.isEmpty
       ? tensors.packed(layersUsed: outputs.layers, Packing(coded: coded, compute: compute))
       : tensors
-    shape = AttentionShape(
-      heads: config.headCount, keyValueHeads: config.headCount,
-      headSize: config.hiddenSize / config.headCount)
     self.compute = compute
     self.arena = arena
   }
 
-  var columns: Int { config.hiddenSize }
-  var epsilon: Float { Float(config.normEpsilon) }
   var side: Int { config.imageSize / config.patchSize }
   var outputNorm: NormTensors<FloatBuffer>? { outputs.isNormed ? weights.outputNorm : nil }
   var pixelColumns: Int {
     config.channelCount * config.traits.frames * config.patchSize * config.patchSize
   }
-  var activation: Activation { config.activation }
 
   /// The tower's tokens for an image or tile: the patches, and the class token if there is one.
   func rows(_ grid: PatchGrid) -> Int { config.traits.classRows + grid.count }
@@ -169,11 +162,7 @@ extension VisionTower {
     let unfolded = arena.floats(tiles.reduce(0) { $0 + $1.grid.count } * pixelColumns)
     let embedded = arena.floats(levels[0].count)
     embed(tiles, unfolded: unfolded, into: embedded)
-    var current = embedded
-    if let inputNorm = weights.inputNorm {
-      current = arena.floats(embedded.count)
-      norm(inputNorm, embedded, into: current)
-    }
+    var current = applyingInputNorm(to: embedded)
     let layout = AttentionLayout.full(tiles.map { rows($0.grid) })
     let rotary = rotary(tiles.map(\.grid))
     var states: [VisionLayerState] = []
@@ -199,6 +188,24 @@ extension VisionTower {
     return VisionState.Kept(unfolded: unfolded, embedded: embedded, layers: states, last: current)
   }
 
+  /// The input of the first layer, for images of one tile each: (T, hiddenSize), in the arena.
+  func inputTokens(of images: [PixelValues], grid: PatchGrid) -> FloatBuffer {
+    let tiles = images.map { Tile(image: $0, index: 0, grid: grid) }
+    let embedded = arena.floats(images.count * rows(grid) * columns)
+    arena.scope {
+      let unfolded = arena.floats(images.count * grid.count * pixelColumns)
+      embed(tiles[...], unfolded: unfolded, into: embedded)
+    }
+    return applyingInputNorm(to: embedded)
+  }
+
+  private func applyingInputNorm(to embedded: FloatBuffer) -> FloatBuffer {
+    guard let inputNorm = weights.inputNorm else { return embedded }
+    let normed = arena.floats(embedded.count)
+    norm(inputNorm, embedded, into: normed)
+    return normed
+  }
+
   /// 2D RoPE: half of the frequencies encode the patch's row, half its column.
   func rotary(_ tiles: [PatchGrid]) -> RotaryTable? {
     guard let base = config.traits.ropeBase else { return nil }
@@ -210,14 +217,6 @@ extension VisionTower {
     let pairs = shape.headSize / 4
     return RotaryTable(from: axis, headSize: shape.headSize, rows: places.count) { row, pair in
       (pair < pairs ? places[row].line : places[row].column, pair % pairs)
-    }
-  }
-
-  func rotate(_ query: FloatBuffer, _ key: FloatBuffer, _ rotary: RotaryTable?, inverse: Bool) {
-    guard let rotary else { return }
-    let positions = Array(0..<Int32(rotary.positions))
-    for x in [query, key] {
-      ComdKernels.rotate(x, positions: positions, rotary, inverse: inverse, on: compute)
     }
   }
 
@@ -265,77 +264,5 @@ extension VisionTower {
     PositionTable(
       side: side, gridRows: grid.rows, gridColumns: grid.columns,
       classRows: config.traits.classRows, isLinear: config.traits.interpolatesLinearly)
-  }
-
-  /// One layer: `m = x + s₁ · attention(norm(x))`, `y = m + s₂ · feedForward(norm(m))`; without
-  /// LayerScale both s are 1.
-  ///
-  /// - Parameter isKept: whether the returned state is needed; otherwise parts are overwritten.
-  private func forward(
-    _ layer: VisionLayerTensors<FloatBuffer>, _ x: FloatBuffer, into y: FloatBuffer,
-    _ layout: AttentionLayout, _ rotary: RotaryTable?, isKept: Bool
-  ) -> VisionLayerState {
-    let rows = layout.rows
-    func floats(_ width: Int) -> FloatBuffer { arena.floats(rows * width) }
-    let query = floats(columns)
-    let key = floats(columns)
-    let value = floats(columns)
-    let attentionValues = floats(columns)
-    let logSumExp = floats(shape.heads)
-    let attentionOutput = floats(columns)
-    let attentionResidual = floats(columns)
-    let hidden = floats(config.intermediateSize)
-    let feedForwardOutput = floats(columns)
-    arena.scope {
-      let normed = floats(columns)
-      norm(layer.attentionNorm, x, into: normed)
-      if layer.queryKeyValue.count == 1 {
-        let fused = floats(3 * columns)
-        layer.queryKeyValue[0].apply(normed, into: fused, rows: rows, on: compute)
-        for (part, y) in [query, key, value].enumerated() {
-          gatherRows(
-            into: y, fused, ids: interleavedRows(part, of: 3, count: rows), columns: columns)
-        }
-      } else {
-        for (linear, y) in zip(layer.queryKeyValue, [query, key, value]) {
-          linear.apply(normed, into: y, rows: rows, on: compute)
-        }
-      }
-      rotate(query, key, rotary, inverse: false)
-      let isW8A8 = layer.output.packed?.isW8A8 == true
-      if isW8A8, allowsInt8Attention {
-        int8Attention(into: attentionValues, q: query, k: key, v: value, layout, shape, on: compute)
-      } else {
-        attention(
-          into: attentionValues, logSumExp: logSumExp, q: query, k: key, v: value, layout, shape,
-          on: isW8A8 ? compute.with(matmul: .f32) : compute)
-      }
-      layer.output.apply(attentionValues, into: attentionOutput, rows: rows, on: compute)
-      addResidual(x, attentionOutput, scales: layer.attentionScale, into: attentionResidual)
-      norm(layer.feedForwardNorm, attentionResidual, into: normed)
-      layer.first.apply(normed, into: hidden, rows: rows, on: compute)
-      let activated = isKept ? floats(config.intermediateSize) : hidden
-      activate(into: activated, hidden, activation, on: compute)
-      layer.second.apply(activated, into: feedForwardOutput, rows: rows, on: compute)
-      addResidual(attentionResidual, feedForwardOutput, scales: layer.feedForwardScale, into: y)
-    }
-    return VisionLayerState(
-      input: x, query: query, key: key, value: value, attentionValues: attentionValues,
-      logSumExp: logSumExp,
-      attentionOutput: attentionOutput, attentionResidual: attentionResidual, hidden: hidden,
-      feedForwardOutput: feedForwardOutput)
-  }
-
-  func norm(_ norm: NormTensors<FloatBuffer>, _ x: FloatBuffer, into y: FloatBuffer) {
-    layerNorm(into: y, x, weight: norm.weight, bias: norm.bias, eps: epsilon, on: compute)
-  }
-
-  /// `y = x + s · branch`.
-  private func addResidual(
-    _ x: FloatBuffer, _ branch: FloatBuffer, scales: FloatBuffer?, into y: FloatBuffer
-  ) {
-    guard let scales else { return add(branch, x, into: y, on: compute) }
-    layerScale(into: y, branch, scales: scales, on: compute)
-    add(into: y, x, on: compute)
   }
 }

@@ -4,7 +4,14 @@ public enum LabelingPlan {
   /// The most images that a classifier selects from.
   public static let candidates = 10_000
   /// The most iterations in which a classifier selects images.
-  public static let iterations = 20
+  public static let iterations = 25
+  /// The random images from which a classifier starts.
+  private static let firstTrainingImages = 60
+  /// The fewest images of an iteration. Training ends when fewer are worth choosing.
+  private static let iterationSizeMin = 25
+  /// Fewer examples than this often have no cross-validated error by luck. The student is then sure
+  /// of every image, and cannot tell the certificate where its errors are.
+  private static let trainingImagesMin = 100
 
   /// The requests for the validation set and the first training images, all of them random.
   ///
@@ -14,10 +21,14 @@ public enum LabelingPlan {
   public static func firstSample(
     images: Int, limit: Int, validation: Int? = nil, isRefitted: Bool
   ) -> Int {
-    let usual = isRefitted ? 200 : min(1_000, max(200, images / 4))
-    let usualTraining = 3 * usual / 4
     let givenValidation = min(validation ?? 0, images)
-    let wanted = max(usual, givenValidation + usualTraining)
+    let wanted: Int
+    if isRefitted {
+      wanted = givenValidation + firstTrainingImages
+    } else {
+      let usual = min(1_000, max(200, images / 4))
+      wanted = max(usual, givenValidation + 3 * usual / 4)
+    }
     return min(2 * limit / 3, wanted)
   }
 
@@ -49,8 +60,9 @@ public enum LabelingPlan {
     // student also saves more. So they have to reach a stricter target.
     let strictlyAllowed = Int(allowedAmongCandidates / min(2, scale))
     let wanted = RequestForecast(sorted, allowed: strictlyAllowed).chosen
-    let iterationSize = max(50, trained / 6)
-    var count = wanted < 50 ? 0 : min(wanted, iterationSize)
+    let iterationSize = max(iterationSizeMin, trained / 5)
+    var count = wanted < iterationSizeMin ? 0 : min(wanted, iterationSize)
+    if trained < trainingImagesMin { count = max(count, min(requests, iterationSize)) }
     if let left { count = min(count, left - reserve(of: left)) }
     if count < 10 { count = 0 }
     return (count, min(unanswered, requests))

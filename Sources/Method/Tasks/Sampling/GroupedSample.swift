@@ -10,6 +10,8 @@ struct GroupedSample {
 
   /// The most images that are compared with each other. That takes a second or two.
   private static let sizeMax = 5_000
+  /// Candidates fill a small sample up to this size, to show the folder's groups and appearance.
+  private static let candidatesMax = 200
 
   /// Reads and groups the images that the run is going to use. If groups will take many of them out
   /// of training, it reads twice as many, to replace those.
@@ -18,7 +20,8 @@ struct GroupedSample {
   static func draw(
     for request: SplitRequest, from order: [String], evaluated: [String], _ images: ImageCache
   ) throws -> GroupedSample {
-    let size = max(min(request.requestsMax, sizeMax), request.targetValidationSize)
+    let candidates = min(request.candidateCount ?? 0, candidatesMax)
+    let size = max(min(request.requestsMax, sizeMax), request.targetValidationSize, candidates)
     let rest = try images.load(readable: size, from: order)
     let sample = GroupedSample(size, from: order, after: evaluated, request.grouping, images)
     guard request.grouping == .auto, !sample.isMostlyIndependent else { return sample }

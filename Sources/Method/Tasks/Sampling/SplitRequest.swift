@@ -46,6 +46,7 @@ public struct SplitRequest: Sendable {
   /// The number of validation images that the draw aims at.
   var targetValidationSize: Int {
     let defaultSize = Self.defaultValidationSize(of: min(names.count, requestsMax))
-    return validationSize ?? previous?.validation.count ?? defaultSize
+    let previousSize = previous?.validation.count ?? 0
+    return validationSize ?? (previousSize > 0 ? previousSize : defaultSize)
   }
 }

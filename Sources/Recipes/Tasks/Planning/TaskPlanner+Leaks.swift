@@ -8,6 +8,7 @@ extension TaskPlanner {
   ///
   /// - Parameter lookalikes: see `DrawnSplit.lookalikes`.
   func leaks(of split: TaskSplit, lookalikes: Int, after history: TaskHistory) -> [String] {
+    if split.validation.isEmpty { return [] }
     let validation = Set(split.validation.map(\.digest))
     let studentSplits = history.studentSplits ?? []
     var reasons: [String] = []

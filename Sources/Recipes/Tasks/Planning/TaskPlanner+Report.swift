@@ -21,10 +21,10 @@ extension TaskPlanner {
   func report(_ split: TaskSplit, after previous: TaskSplit?) {
     logPlan(split)
     // The student of `comd label` may be weak: the certificate makes up for it.
-    if settings.isLabeling { return }
+    if settings.isLabeling || split.validation.isEmpty { return }
     logLaterIterations(of: split)
     if let previous { logChanges(from: previous, to: split) }
-    warnIfSmall(split, inheritsValidation: previous != nil)
+    warnIfSmall(split, inheritsValidation: previous?.validation.isEmpty == false)
   }
 
   /// Warns if the validation set of `--results-from` had to be replaced.
@@ -69,9 +69,13 @@ extension TaskPlanner {
   }
 
   /// - Throws: `PreparationError` if the split leaves too little to learn from or to validate on.
-  func requireUsable(_ split: TaskSplit) throws {
+  func requireUsable(_ split: TaskSplit, needsValidation: Bool) throws {
     let problem: String
-    if split.validation.isEmpty {
+    if needsValidation, split.validation.isEmpty, task.maxTeacherRequests == 0 {
+      problem =
+        "this student needs a validation set, which the earlier run lacks: pass "
+        + "--max-teacher-requests and, for an endpoint, --teacher"
+    } else if needsValidation, split.validation.isEmpty {
       problem =
         "no image can be used for validation"
         + (task.grouping == .folder ? ": --group-by folder needs several subfolders" : "")
@@ -119,9 +123,11 @@ extension TaskPlanner {
   private func logChanges(from previous: TaskSplit, to split: TaskSplit) {
     let before = previous.validation.count
     let kept = Set(previous.validation.map(\.digest)).intersection(split.validation.map(\.digest))
-    log.log(
-      level: kept.count < before ? .warning : .notice,
-      "\(kept.count) of the earlier run's \(before) validation images are kept")
+    if before > 0 {
+      log.log(
+        level: kept.count < before ? .warning : .notice,
+        "\(kept.count) of the earlier run's \(before) validation images are kept")
+    }
     func labeledImages(of split: TaskSplit) -> Set<Digest> {
       Set((split.evaluation + split.training).filter { $0.label != nil }.map(\.digest))
     }

@@ -90,14 +90,16 @@ final class TaskPlanner {
     // Tell the user what it means, and refuse a plan that cannot work.
     try reportLostImages(of: drawn, limit: allowance.imageRequests, after: history)
     if allowance.priorRequests > 0 {
-      log.notice("\(allowance.priorRequests) requests measure the teacher's bias among choices")
+      let condition = settings.endpoints[.teacher] == nil ? "" : ", if it gives logprobs"
+      log.notice(
+        "\(allowance.priorRequests) requests measure the teacher's bias among choices\(condition)")
     }
     // `comd label` answers the excluded images, too.
     skipped = try folder.reportUnusedFiles(excluded: settings.isLabeling ? [] : drawn.excluded)
     reportLabelConflicts(of: drawn)
     for leak in plan.leaks ?? [] { log.warning("\(leak)") }
     if let warning = folder.listing.pagesWarning { log.warning("\(warning)") }
-    try requireUsable(plan.split)
+    try requireUsable(plan.split, needsValidation: request.validationSize != 0)
     report(plan.split, after: history.previous?.split)
     return plan
   }
@@ -129,6 +131,12 @@ final class TaskPlanner {
     request.trainedBefore = Set(history.studentTrainingImages.map(\.digest))
     request.previewed = history.previewed
 
+    if request.previous?.validation.isEmpty ?? true {
+      request.mayKeepValidation = false
+      request.validationSize =
+        request.validationSize ?? validationSizeOfLabeling(images: folder.names.count, limit: limit)
+    }
+
     if settings.isLabeling {
       // Labeling starts with a small sample, and leaves the other requests for later.
       let unansweredValidation = try request.previous?.validation.count {
@@ -139,7 +147,9 @@ final class TaskPlanner {
         validation: request.validationSize ?? unansweredValidation,
         isRefitted: settings.selectsBeforeTraining)
       if settings.selectsBeforeTraining { request.candidateCount = LabelingPlan.candidates }
-    } else if let previous = request.previous, previous.isOutgrown(by: folder.names.count) {
+    } else if let previous = request.previous, !previous.validation.isEmpty,
+      previous.isOutgrown(by: folder.names.count)
+    {
       // A new validation set may take up to half of the requests.
       let validationSize = request.validationSize ?? previous.validation.count
       if 2 * validationSize <= limit {
@@ -148,6 +158,17 @@ final class TaskPlanner {
       }
     }
     return request
+  }
+
+  /// The certificate of `comd label` makes a classifier's validation set redundant, unless the user
+  /// has labels, with which it measures accuracy and checks the teacher's calibration. A run that
+  /// follows such a run without sending requests cannot have one either.
+  ///
+  /// - Returns: nil for any other run, which gets the default size.
+  private func validationSizeOfLabeling(images: Int, limit: Int) -> Int? {
+    guard settings.selectsBeforeTraining else { return nil }
+    guard settings.isLabeling else { return limit == 0 ? 0 : nil }
+    return task.labels.isEmpty ? 0 : min(Verdict.labelsMin, images / 4, limit / 6)
   }
 
   /// Adds what the draw does not know: the prior images, the images whose names were not kept, and

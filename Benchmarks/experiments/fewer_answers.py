@@ -1,0 +1,191 @@
+#!/usr/bin/env python3
+"""The requests, accuracy and speed of the default classifier, with human labels as the teacher.
+
+usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--wrong FRACTION]
+       fewer_answers.py TASK_FOLDER speed --against STUDENT...
+       fewer_answers.py
+
+  label   `comd label` at 95 % on train/. Every request is counted, also the endpoint's checks.
+  run     `comd run` on train/, and its student's accuracy on test/.
+  speed   `comd predict` with the student of the last `run`, in turns with other students on the
+          same answers, such as MODEL:PIXELS:LAYERS.
+
+A task's folder has train/, test/, their labels in train.jsonl and test.jsonl, and task.json. Runs
+share the features of the images in --work, but no answers. Each result is appended to
+fewer_answers.jsonl. Without arguments, it prints the medians of that file.
+"""
+
+import argparse
+import collections
+import json
+import pathlib
+import random
+import resource
+import shutil
+import statistics
+import subprocess
+import time
+
+import stored_teacher
+from common import HERE, TOP, read_lines
+from labeling import keep_features
+
+RESULTS = HERE / "fewer_answers.jsonl"
+
+
+def cpu_seconds():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def credit(answer, label):
+    """Whether an answer is right or, for a schema, the fraction of its fields that are."""
+    if isinstance(label, dict):
+        return statistics.mean(answer[field] == value for field, value in label.items())
+    return answer == label
+
+
+class Experiment:
+    def __init__(self, options):
+        self.options = options
+        self.data = options.task.resolve()
+        self.work = options.work / self.data.name
+        self.work.mkdir(parents=True, exist_ok=True)
+
+    def comd(self, *arguments):
+        with (self.work / "log").open("a") as log:
+            command = [self.options.comd, *map(str, arguments)]
+            subprocess.run(command, stdout=log, stderr=log, check=True)
+
+    def fresh(self, name):
+        shutil.rmtree(self.work / name, ignore_errors=True)
+        (self.work / name).mkdir()
+        return self.work / name
+
+    def task_options(self):
+        task = json.loads((self.data / "task.json").read_text())
+        if "choices" in task:
+            return ["--prompt", task["prompt"], "--choices", ",".join(task["choices"])]
+        (self.work / "schema.json").write_text(json.dumps(task["schema"]))
+        return ["--prompt", task["prompt"], "--schema", self.work / "schema.json"]
+
+    def teacher_answers(self, seed):
+        rows = read_lines(self.data / "train.jsonl")
+        draw = random.Random(seed)
+        answers = {}
+        for row in rows:
+            label = (draw.choice(rows) if draw.random() < self.options.wrong else row)["answer"]
+            text = label if isinstance(label, str) else json.dumps(label)
+            answers[(self.data / row["image"]).read_bytes()] = text
+        return answers
+
+    def train(self, command, run, seed, *more):
+        answers = self.teacher_answers(seed)
+        features = self.work / "features"
+        reuses = features.exists()
+        arguments = [*self.task_options(), "--images", self.data / "train", "--seed", seed, *more]
+        arguments += ["--results-from", features] if reuses else []
+        start = cpu_seconds()
+        with stored_teacher.serving(answers, otherwise=next(iter(answers.values()))) as url:
+            self.comd(command, "--teacher", url, "--teacher-model", "m", "--dir", run, *arguments)
+        keep_features(run, features)
+        report = json.loads((run / "report.json").read_text())
+        verdict = report["verdict"]
+        classifier = verdict["classifier"]
+        return {
+            "seed": seed,
+            "wrong": self.options.wrong,
+            "requests": report["tokens"][0]["requests"],
+            "trained": verdict["training_images"],
+            "student": classifier["chosen"]["student"],
+            "names": classifier.get("uses_class_names", False),
+            "gigaflops": round(classifier.get("early_exits", classifier["chosen"])["gigaflops"], 1),
+            "stored_features": reuses,
+            "cpu_seconds": round(cpu_seconds() - start),
+        }
+
+    def accuracy(self, out, part):
+        labels = {row["image"]: row["answer"] for row in read_lines(self.data / f"{part}.jsonl")}
+        credits = [credit(x["answer"], labels[f"{part}/{x['image']}"]) for x in read_lines(out)]
+        return round(100 * statistics.mean(credits), 2)
+
+    def predict(self, student):
+        out = self.fresh("predictions") / "answers.jsonl"
+        self.comd("predict", student, self.data / "test", "--out", out)
+        return self.accuracy(out, "test")
+
+    def label(self):
+        for seed in self.options.seeds:
+            folder = self.fresh("label")
+            result = self.train("label", folder / "run", seed, "--out", folder / "answers.jsonl")
+            summary = json.loads((folder / "run/label/summary.json").read_text())
+            result |= {
+                key: summary["certificates"][0][key] for key in ("chosen", "drawn", "is_met")
+            }
+            yield result | {"accuracy": self.accuracy(folder / "answers.jsonl", "train")}
+
+    def run(self):
+        limit = self.options.requests
+        for seed in self.options.seeds:
+            run = self.fresh("run")
+            result = self.train("run", run, seed, "--max-teacher-requests", limit)
+            yield result | {"limit": limit, "accuracy": self.predict(run / "student")}
+
+    def speed(self):
+        # Outside its run's folder, a student has no stored features.
+        copies = self.fresh("students")
+        students = {"default": shutil.copytree(self.work / "run/student", copies / "default")}
+        for number, name in enumerate(self.options.against):
+            other = self.fresh("other")
+            self.comd("run", "--results-from", self.work / "run", "--dir", other, "--student", name)
+            students[name] = shutil.copytree(other / "student", copies / str(number))
+        images = len(read_lines(self.data / "test.jsonl"))
+        for _ in range(self.options.turns):
+            for name, student in students.items():
+                start = time.monotonic()
+                accuracy = self.predict(student)
+                rate = round(images / (time.monotonic() - start), 2)
+                yield {"arm": name, "images": images, "accuracy": accuracy, "per_second": rate}
+
+
+def print_medians():
+    groups = collections.defaultdict(list)
+    for row in read_lines(RESULTS):
+        keys = [key for key in ("command", "task", "limit", "wrong", "arm") if row.get(key)]
+        groups[" ".join(f"{key}={row[key]}" for key in keys)].append(row)
+    for name, rows in sorted(groups.items()):
+        print(f"{name}: {len(rows)} results")
+        for key in ("requests", "accuracy", "gigaflops", "per_second"):
+            if values := [row[key] for row in rows if key in row]:
+                print(f"  {key}: {statistics.median(values):g} ({min(values)} to {max(values)})")
+
+
+def seed_range(text):
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("task", type=pathlib.Path, nargs="?")
+    parser.add_argument("command", choices=["label", "run", "speed"], nargs="?")
+    parser.add_argument("--comd", default=TOP / ".build/release/comd")
+    parser.add_argument("--work", type=pathlib.Path, default=TOP / ".build/fewer-answers")
+    parser.add_argument("--seeds", type=seed_range, default=[1])
+    parser.add_argument("--requests", type=int, default=1000)
+    parser.add_argument("--wrong", type=float, default=0)
+    parser.add_argument("--against", nargs="+", default=[])
+    parser.add_argument("--turns", type=int, default=3)
+    options = parser.parse_args()
+    if not options.command:
+        return print_medians()
+    experiment = Experiment(options)
+    for result in getattr(experiment, options.command)():
+        line = json.dumps({"command": options.command, "task": experiment.data.name} | result)
+        print(line, flush=True)
+        with RESULTS.open("a") as file:
+            file.write(line + "\n")
+
+
+if __name__ == "__main__":
+    main()
