@@ -26,7 +26,7 @@ struct RunCommandTests {
     let values = [
       "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "amount": "2",
       "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME", "fraction": "0.9",
-      "low-high": "0-4095",
+      "low-high": "0-4095", "class=text": "a=b",
     ]
     for option in options {
       var words = [String(option.2 ?? option.1)]
