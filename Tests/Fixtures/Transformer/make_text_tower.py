@@ -15,7 +15,23 @@ import torch
 import transformers
 
 ENCODERS = pathlib.Path(__file__).resolve().parent / "encoders"
-WORDS = "<pad> <eos> <unk> this is a photo of . red green blue circle square triangle".split()
+WORDS = [
+    "<pad>",
+    "<eos>",
+    "<unk>",
+    "this",
+    "is",
+    "a",
+    "photo",
+    "of",
+    ".",
+    "red",
+    "green",
+    "blue",
+    "circle",
+    "square",
+    "triangle",
+]
 POSITIONS = 12
 # The third has an unknown word, and the last one is truncated.
 TEXTS = ["this is a photo of red.", "A Blue SQUARE", "a zebra", "", "red circle " * 9]
