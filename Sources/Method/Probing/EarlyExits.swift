@@ -38,7 +38,7 @@ public struct EarlyExits: Sendable {
   static let recallLossMax = 0.01
   /// Exits have to save at least a fifth of the FLOPs.
   private static let costMax = 0.8
-  /// Cross-validation nearly always chose this regularization: docs/log/classifier.md.
+  /// Cross-validation mostly chose this regularization: docs/log/classifier.md.
   private static let lambda: Float = 0.1
   /// The margins that are tried, in nats, from the safest.
   private static let margins = Array(stride(from: 30.0, through: 2, by: -0.25))
@@ -59,7 +59,7 @@ public struct EarlyExits: Sendable {
     at sites: [Site], _ features: [[Float]], finalLogprobs: [[[Double]]], accuracyLossMax: Double,
     on compute: Compute
   ) {
-    // The next image may be one more error, so that one is set aside.
+    // The next image may be one more error, so the budget reserves one for it.
     let errorsMax = accuracyLossMax * Double(features.count + 1) - 1
     guard errorsMax >= 0, !sites.isEmpty else { return nil }
 
