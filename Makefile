@@ -141,9 +141,10 @@ arm64: ## cross-compile the kernels, and compare their results under QEMU with t
 client: build ## test `comd serve` with the `openai` client from $COMD_PYTHON
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
 
-dashboard: build ## test the dashboard and the page of `comd review` in a browser
+dashboard: build ## test the dashboard, `comd review` and `--teacher human` in a browser
 	@scripts/dashboard.py --comd $(COMD)
 	@scripts/review.py --comd $(COMD)
+	@scripts/human_teacher.py --comd $(COMD)
 
 monitoring: ## test the example alerts and Grafana dashboard with Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))

@@ -36,7 +36,9 @@ nav:
       - Python and Swift: library.md
       - The Python guide: python.md
       - serving.md
-  - A labeled folder: labeling.md
+  - A labeled folder:
+      - labeling.md
+      - human-teacher.md
   - Competitive distillation:
       - Open-ended instructions: open-ended.md
       - judging.md

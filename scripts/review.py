@@ -5,7 +5,7 @@ usage: review.py --comd FILE [--screenshot FILE] [--run DIR --labels FILE [OPTIO
 
 Without --run, it trains a student of the built-in models, and tests the keys. With --run, it plays
 the person: it decides from --labels (JSON Lines with `image` and `answer`) until the result is
-clear, at most 60 times, and prints the result. Further options go to `comd review`.
+clear, at most --decisions times, and prints the result. Further options go to `comd review`.
 
 Requires what dashboard.py does.
 """
@@ -23,7 +23,6 @@ import tempfile
 from dashboard import CHROMIUM, WAIT, Axe, check, failures, sync_playwright
 
 MODELS = pathlib.Path(__file__).resolve().parent.parent / "Models/shapes"
-DECISIONS_MAX = 60
 CHOICES = ["one", "two", "three", "four"]
 
 
@@ -65,13 +64,18 @@ def enter(page, label, decided):
     press(page, "Enter", decided)
 
 
+def answers_by_digest(labels, images):
+    rows = map(json.loads, labels.read_text().splitlines())
+    return {
+        hashlib.sha256((images / row["image"]).read_bytes()).hexdigest(): row["answer"]
+        for row in rows
+    }
+
+
 def play(chosen, options):
-    truth = {}
-    for row in map(json.loads, chosen.labels.read_text().splitlines()):
-        content = (chosen.labels.parent / row["image"]).read_bytes()
-        truth[hashlib.sha256(content).hexdigest()] = row["answer"]
+    truth = answers_by_digest(chosen.labels, chosen.labels.parent)
     with reviewing(chosen.comd, chosen.run, *options) as (page, _):
-        for decided in range(1, DECISIONS_MAX + 1):
+        for decided in range(1, chosen.decisions + 1):
             if not (item := shown(page)):
                 break
             if chosen.screenshot and decided == 1:
@@ -155,6 +159,7 @@ def main():
     parser.add_argument("--comd", required=True)
     parser.add_argument("--run")
     parser.add_argument("--labels", type=pathlib.Path)
+    parser.add_argument("--decisions", type=int, default=60)
     parser.add_argument("--screenshot")
     chosen, options = parser.parse_known_args()
     if chosen.run:

@@ -2,13 +2,17 @@
 """The requests, accuracy and speed of the default classifier, with human labels as the teacher.
 
 usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--wrong FRACTION]
-       fewer_answers.py TASK_FOLDER speed --against STUDENT...
+       fewer_answers.py TASK_FOLDER features|speed --against STUDENT...
+       fewer_answers.py TASK_FOLDER add --new CLASS --formerly CLASS
        fewer_answers.py
 
-  label   `comd label` at 95 % on train/. Every request is counted, also the endpoint's checks.
-  run     `comd run` on train/, and its student's accuracy on test/.
-  speed   `comd predict` with the student of the last `run`, in turns with other students on the
-          same answers, such as MODEL:PIXELS:LAYERS.
+  label     `comd label` at 95 % on train/. Every request is counted, also the endpoint's checks.
+  add       `label` without a class, whose images get another answer, and then with it. The result
+            is that of the second call.
+  run       `comd run` on train/, and its student's accuracy on test/.
+  features  Stores the features of test/ for some encoders, which makes later `run`s faster.
+  speed     `comd predict` with the student of the last `run`, in turns with other students on the
+            same answers, such as MODEL:PIXELS:LAYERS.
 
 A task's folder has train/, test/, their labels in train.jsonl and test.jsonl, and task.json. Runs
 share the features of the images in --work, but no answers. Each result is appended to
@@ -51,6 +55,8 @@ class Experiment:
         self.data = options.task.resolve()
         self.work = options.work / self.data.name
         self.work.mkdir(parents=True, exist_ok=True)
+        # The answers that take the place of the classes that are left out.
+        self.substitutes = {}
 
     def comd(self, *arguments):
         with (self.work / "log").open("a") as log:
@@ -65,26 +71,27 @@ class Experiment:
     def task_options(self):
         task = json.loads((self.data / "task.json").read_text())
         if "choices" in task:
-            return ["--prompt", task["prompt"], "--choices", ",".join(task["choices"])]
+            choices = [name for name in task["choices"] if name not in self.substitutes]
+            return ["--prompt", task["prompt"], "--choices", ",".join(choices)]
         (self.work / "schema.json").write_text(json.dumps(task["schema"]))
         return ["--prompt", task["prompt"], "--schema", self.work / "schema.json"]
 
-    def teacher_answers(self, seed):
-        rows = read_lines(self.data / "train.jsonl")
+    def teacher_answers(self, seed, part):
+        rows = read_lines(self.data / f"{part}.jsonl")
         draw = random.Random(seed)
         answers = {}
         for row in rows:
             label = (draw.choice(rows) if draw.random() < self.options.wrong else row)["answer"]
             text = label if isinstance(label, str) else json.dumps(label)
-            answers[(self.data / row["image"]).read_bytes()] = text
+            answers[(self.data / row["image"]).read_bytes()] = self.substitutes.get(text, text)
         return answers
 
-    def train(self, command, run, seed, *more):
-        answers = self.teacher_answers(seed)
+    def train(self, command, run, seed, *more, part="train", earlier=None):
+        answers = self.teacher_answers(seed, part)
         features = self.work / "features"
         reuses = features.exists()
-        arguments = [*self.task_options(), "--images", self.data / "train", "--seed", seed, *more]
-        arguments += ["--results-from", features] if reuses else []
+        arguments = [*self.task_options(), "--images", self.data / part, "--seed", seed, *more]
+        arguments += ["--results-from", earlier or features] if reuses else []
         start = cpu_seconds()
         with stored_teacher.serving(answers, otherwise=next(iter(answers.values()))) as url:
             self.comd(command, "--teacher", url, "--teacher-model", "m", "--dir", run, *arguments)
@@ -114,15 +121,30 @@ class Experiment:
         self.comd("predict", student, self.data / "test", "--out", out)
         return self.accuracy(out, "test")
 
+    def features(self):
+        for encoder in self.options.against:
+            self.train("run", self.fresh("other"), 1, "--student", encoder, part="test")
+        return []
+
+    def label_once(self, name, seed, earlier=None):
+        folder = self.fresh(name)
+        out = folder / "answers.jsonl"
+        result = self.train("label", folder / "run", seed, "--out", out, earlier=earlier)
+        summary = json.loads((folder / "run/label/summary.json").read_text())
+        result |= {key: summary["certificates"][0][key] for key in ("chosen", "drawn", "is_met")}
+        return result | {"accuracy": self.accuracy(out, "train")}
+
     def label(self):
         for seed in self.options.seeds:
-            folder = self.fresh("label")
-            result = self.train("label", folder / "run", seed, "--out", folder / "answers.jsonl")
-            summary = json.loads((folder / "run/label/summary.json").read_text())
-            result |= {
-                key: summary["certificates"][0][key] for key in ("chosen", "drawn", "is_met")
-            }
-            yield result | {"accuracy": self.accuracy(folder / "answers.jsonl", "train")}
+            yield self.label_once("label", seed)
+
+    def add(self):
+        for seed in self.options.seeds:
+            self.substitutes = {self.options.new: self.options.formerly}
+            self.label_once("before", seed)
+            self.substitutes = {}
+            result = self.label_once("label", seed, earlier=self.work / "before/run")
+            yield result | {"arm": f"{self.options.new}, formerly {self.options.formerly}"}
 
     def run(self):
         limit = self.options.requests
@@ -168,13 +190,15 @@ def seed_range(text):
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("task", type=pathlib.Path, nargs="?")
-    parser.add_argument("command", choices=["label", "run", "speed"], nargs="?")
+    parser.add_argument("command", choices=["label", "add", "run", "features", "speed"], nargs="?")
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / ".build/fewer-answers")
     parser.add_argument("--seeds", type=seed_range, default=[1])
     parser.add_argument("--requests", type=int, default=1000)
     parser.add_argument("--wrong", type=float, default=0)
     parser.add_argument("--against", nargs="+", default=[])
+    parser.add_argument("--new")
+    parser.add_argument("--formerly")
     parser.add_argument("--turns", type=int, default=3)
     options = parser.parse_args()
     if not options.command:

@@ -3,7 +3,7 @@ public import ComdFormats
 import Foundation
 import ComdLocations
 
-/// A model served by an OpenAI-compatible endpoint.
+/// A model served by an OpenAI-compatible endpoint, or the person who takes its place.
 public struct EndpointSettings: Hashable, Sendable {
   /// Like `http://gpu-box:8000/v1`, or `env:NAME` or `file:PATH` for a URL that is a secret.
   /// Messages and reports use `shownURL`.
@@ -26,6 +26,12 @@ public struct EndpointSettings: Hashable, Sendable {
     self.model = model
     self.key = key
   }
+
+  /// A person, who answers in the browser. Like an endpoint, they are asked by the coordinator and
+  /// not by a worker.
+  public static let human = EndpointSettings(url: "human", model: "a person")
+
+  public var isHuman: Bool { url == Self.human.url }
 
   /// The URL without secrets, or its source if that cannot be read.
   public var shownURL: String {
@@ -111,6 +117,8 @@ public enum KeySource: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension RunSettings {
+  public var hasHumanTeacher: Bool { endpoints[.teacher]?.isHuman == true }
+
   /// The environment variables that hold API keys and secret URLs.
   public var keyVariables: Set<String> {
     Set(

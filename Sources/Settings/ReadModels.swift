@@ -1,6 +1,7 @@
 import ComdChatTemplates
 import ComdDistillation
 import ComdDomain
+import ComdTasks
 import Foundation
 import ComdLocations
 import Yams
@@ -15,6 +16,14 @@ func readModels(
   var classifier: ClassifierSettings?
   func model(_ role: ModelRole, required: Bool = false) -> ModelSettings? {
     if !required, section.entry(role.rawValue) == nil { return nil }
+    if role == .teacher, section.written(role.rawValue) == EndpointSettings.human.url {
+      if settings.task?.definition.heads == nil {
+        section.note(
+          .conflict("a person can only teach a task whose answers are classes"), "teacher")
+      }
+      endpoints[role] = .human
+      return .endpoint
+    }
     return section.section(role.rawValue, required: required) { model in
       if role == .student, model.entry("encoder") != nil {
         classifier = readClassifier(model, places)

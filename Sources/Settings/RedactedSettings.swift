@@ -46,7 +46,7 @@ extension RunSettings {
     if engine?.train != nil { omitted.append("engine.train") }
     if filters.command != nil { omitted.append("filters.command") }
     for role in ModelRole.allCases {
-      guard let endpoint = endpoints[role] else { continue }
+      guard let endpoint = endpoints[role], !endpoint.isHuman else { continue }
       let key = "models.\(role.rawValue)"
       if endpoint.redactedURL != endpoint.url { omitted.append("\(key).endpoint, in part") }
       if withoutTexts(endpoint.options) != endpoint.options {
@@ -103,6 +103,7 @@ extension RunSettings {
         ])
       }
     }
+    if endpoint.isHuman { return endpoint.url }
     let options = withoutTexts(endpoint.options)
     let key: String? =
       switch endpoint.key {

@@ -104,7 +104,9 @@ public struct RunSettings: Hashable, Sendable {
 
   /// The path of a role's model, or its name and endpoint.
   public func name(of role: ModelRole) -> String {
-    if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.shownURL)" }
+    if let endpoint = endpoints[role] {
+      return endpoint.isHuman ? endpoint.model : "\(endpoint.model) at \(endpoint.shownURL)"
+    }
     if role == .student, let classifier { return "a classifier of \(classifier)" }
     return model(of: role)?.path ?? name(of: .teacher)
   }

@@ -152,7 +152,7 @@ extension RunSettings {
   /// asked again after an invalid answer.
   public var spareTeacherRequests: Int {
     guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, limit > 0,
-      !endpoints.isEmpty
+      !endpoints.isEmpty, !hasHumanTeacher
     else { return 0 }
     return max(8, limit / 25)
   }

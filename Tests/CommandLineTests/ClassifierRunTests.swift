@@ -111,6 +111,58 @@ struct ClassifierRunTests {
     #expect(try await next(describing: "water=red", status: 2).contains("other settings"))
   }
 
+  private struct Page: Decodable {
+    struct Item: Decodable { var id: String }
+    var item: Item?
+    var isClear: Bool
+  }
+
+  /// The encoder's weights are random, so its names disagree with the teacher on most images.
+  @Test(
+    "follows the teacher or the class names, whichever a review finds to be right",
+    arguments: [false, true])
+  func secondOpinion(namesAreRight: Bool) async throws {
+    let trial = try await TaskTrial(images: 160)
+    let encoder = fixture("Transformer/encoders/siglip-with-tokenizer")
+    let first = trial.folder.path("first")
+    for flag in ["--preview", "--seed=1"] {
+      let run = try await trial.run("first", "--choices", Self.choices, "--student", encoder, flag)
+      #expect(run.output.contains("class names (zero-shot) disagree"))
+    }
+
+    let session = try ReviewSession(run: first, .silent)
+    func send(_ route: String, _ body: String? = nil) async throws -> Page {
+      let reply = try await session.answer(route, body: body.map { Data($0.utf8) })
+      return try JSONDecoder().decode(Page.self, from: #require(reply))
+    }
+    var page = try await send("state")
+    for _ in 0..<6 {
+      let id = try #require(page.item?.id)
+      let showsTeacherFirst = try #require(UInt8(id.suffix(2), radix: 16)).isMultiple(of: 2)
+      let isFirst = showsTeacherFirst != namesAreRight
+      page = try await send("decide", #"{"id": "\#(id)", "right": \#([isFirst, !isFirst])}"#)
+    }
+    #expect(page.isClear == namesAreRight)
+    try await session.publish()
+    session.close()
+    let reviewed = try #require(try trial.report("first").verdict)
+    #expect(reviewed.review == nil && reviewed.secondOpinion?.isDecided == true)
+
+    func next(_ name: String, _ more: String...) async throws -> Verdict {
+      try await trial.comd(
+        "run", "--results-from", first, "--dir", trial.folder.path(name), more: more)
+      let verdict = try trial.report(name).verdict
+      return try #require(verdict)
+    }
+    let verdict = try await next("next")
+    let disputes = reviewed.secondOpinion?.fields[0].disagreements
+    #expect(verdict.secondOpinion?.overruledAnswers == (namesAreRight ? disputes : nil))
+    #expect(try (Student(of: first) != Student(of: trial.folder.path("next"))) == namesAreRight)
+    if namesAreRight { #expect(verdict.outcome == .unknown) }
+    // The review says nothing about other names.
+    #expect(try await next("other", "--describe", "water=blue").secondOpinion?.isDecided == false)
+  }
+
   @Test("does without the class names, and says so, if the encoder has no tokenizer")
   func noTokenizer() async throws {
     let trial = try await TaskTrial(images: 60)

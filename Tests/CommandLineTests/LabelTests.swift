@@ -1,3 +1,4 @@
+import ComdDomain
 import ComdFormats
 import Foundation
 import ComdLocks
@@ -107,6 +108,74 @@ struct LabelTests {
       "run", "--results-from", trial.folder.path("a.run"), "--dir", trial.folder.path("next"),
       "--teacher", server.url, "--teacher-model", "m", "--max-teacher-requests", "224")
     #expect(try trial.report("next").verdict?.agreement.student.total == 50)
+  }
+
+  @Test("asks a person about the images that a model gets, and certifies the accuracy")
+  func humanTeacher() async throws {
+    let trial = try await TaskTrial(images: 400)
+    let server = try ScriptedServer { _, _ in .json(completion("no")) }
+    defer { server.close() }
+    try await trial.label("model.jsonl", "--teacher-model", "m", teacher: server.url)
+
+    var options = RunOptions(
+      teacher: Teacher("human"), images: trial.images, prompt: "is there a circle ?",
+      choices: ["yes", "no"])
+    options.student = TaskTrial.models + "/teacher:48:2"
+    let labeling = try Labeling(
+      options, targets: CertificateTargets(agreement: 0.95), folder: trial.folder.path("human.run"),
+      resultsFrom: nil, out: trial.folder.path("human.jsonl"), .silent)
+    let teacher = try #require(labeling.run.humanTeacher)
+    let person = Task {
+      while true {
+        let id = await teacher.page.questions.first
+        let body = Data(#"{"id": "\#(id ?? "")", "classes": [1]}"#.utf8)
+        _ = try await teacher.respond(to: id == nil ? "submit" : "decide", body: body)
+        if id == nil { try await Task.sleep(for: .milliseconds(20)) }
+      }
+    }
+    defer { person.cancel() }
+    let summary = try await labeling.label(
+      trainingOn: .tasks(1), predictingOn: .thisProcess, threads: 1)
+    #expect(summary.isCertified && summary.text(out: "").contains("the accuracy is at least"))
+    #expect(
+      try trial.text("human.jsonl") == trial.text("model.jsonl").replacing("teacher", with: "human")
+    )
+  }
+
+  @Test("trains on earlier answers after a class is added, but certifies without them")
+  func addedClass() async throws {
+    let trial = try await TaskTrial(images: 800)
+    let prompt = ["--prompt", "what covers the ground ?"]
+    func label(_ name: String, _ choices: String, _ more: String...) async throws -> String {
+      try await trial.comd(
+        "label", "--teacher", TaskTrial.models + "/teacher", "--images", trial.images, "--student",
+        TaskTrial.models + "/teacher:48", "--out", trial.folder.path(name + ".jsonl"), "--choices",
+        choices, more: prompt + more
+      ).log
+    }
+    let all = "stars,sand,water,grass"
+    _ = try await label("a", "sand,water,grass")
+    let log = try await label("b", all, "--results-from", trial.folder.path("a.run"))
+    let counts = try #require(log.matches(of: /keeping (\d+) of (\d+) answers/).last)
+    let kept = try #require(Int(counts.1))
+    let earlier = try #require(Int(counts.2))
+    // About 45 of the first 60 images have no stars. The first student was unsure of those that
+    // have, and selected them.
+    #expect(kept > 30 && earlier - kept > 30)
+
+    try await trial.comd(
+      "predict", TaskTrial.models + "/teacher", trial.images, "--choices", all, "--out",
+      trial.folder.path("truth.jsonl"), more: prompt)
+    let truth = try Set(trial.lines("truth.jsonl").map { "\([$0["image"], $0["answer"]])" })
+    let wrong = try trial.lines("b.jsonl").filter {
+      !truth.contains("\([$0["image"], $0["answer"]])")
+    }
+    #expect(wrong.count <= 40 && wrong.allSatisfy { $0["source"] as? String == "student" })
+    let certificate = try trial.summary("b.run").certificates[0]
+    #expect(certificate.isMet && certificate.drawn > 0 && certificate.images == 800)
+
+    let removed = try await label("c", "stars,sand", "--results-from", trial.folder.path("a.run"))
+    #expect(removed.contains("answers are not used") && !removed.contains("keeping"))
   }
 
   @Test("stops after its first sample if most of the teacher's answers are invalid")

@@ -14,6 +14,7 @@ struct CertifyingTeacher: Sendable {
   let images: String
   let lines: StudentLines
   let asked: AskedImages
+  let isHuman: Bool
   let reporter: Reporter
 
   /// Continues a certification until it needs no more answers, and reports the progress.
@@ -73,7 +74,7 @@ struct CertifyingTeacher: Sendable {
       try asked.addAnswered(line, in: attempt)
       return TeacherReply(answer)
     } catch ComdError.unanswered(let problem) {
-      reporter.warning("the teacher gave no answer about \(problem)")
+      if !isHuman { reporter.warning("the teacher gave no answer about \(problem)") }
       try asked.addUnanswered(line)
       return .unanswered
     } catch Budget.End.spent, Budget.End.requests {

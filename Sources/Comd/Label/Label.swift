@@ -41,6 +41,7 @@ public func label(
       return try Labeling(
         options, targets: targets, folder: folder, resultsFrom: resultsFrom, out: output, reporter)
     }
+    try labeling.run.requireModelAsTeacher()
     return try await labeling.label(
       trainingOn: .tasks(workers), predictingOn: .thisProcess, threads: threads)
   }

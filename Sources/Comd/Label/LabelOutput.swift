@@ -8,6 +8,8 @@ struct LabelOutput {
   let task: ImageTask
   /// The images about which a reviewer has rejected both answers without giving the right one.
   let rejected: Set<ContentID>
+  /// A human teacher's answers are human labels, also for a run that reads the file as `--labels`.
+  let teacherSource: LabelFile.Source
 
   /// Passes on a line for each image.
   func write(counting summary: inout LabelSummary, _ append: (LabelFile.Line) throws -> Void) throws
@@ -26,7 +28,7 @@ struct LabelOutput {
         summary.classes[name, default: .init()].images += 1
         if line.source == .student { summary.classes[name]?.fromStudent += 1 }
       }
-      guard drawn.contains(index), line.source == .teacher,
+      guard drawn.contains(index), case .teacher = answer,
         let own = certification.folder.answer(about: index)
       else { continue }
       let expected = Set(task.fieldValues(of: text))
@@ -49,7 +51,7 @@ struct LabelOutput {
       line.source = .human
       return line
     case .teacher(_, let isTruncated):
-      line.source = .teacher
+      line.source = teacherSource
       if isTruncated { line.marks.append(.truncated) }
     case .student(let text, let teacherFailed):
       line.confidence = text == nil ? 0 : Double(certification.folder.confidences[index])

@@ -39,6 +39,8 @@ public struct LabelSummary: Codable, Sendable {
   public var costOfAll: Double?
   /// The student's folder, for `Student.load`.
   public var student: String
+  /// True if a person was the teacher, so that each `agreement` is an accuracy; otherwise nil.
+  public var hasHumanTeacher: Bool?
 
   /// The number of images in the output.
   public var images: Int { sources.values.reduce(0, +) }
@@ -55,9 +57,11 @@ public struct LabelSummary: Codable, Sendable {
           + "--max-new-tokens.")
     }
     if let count = marks[LabelFile.Mark.unanswered.rawValue] {
+      let cause =
+        hasHumanTeacher == true ? "You could not tell on" : "The teacher gave no valid answer about"
       sentences.append(
-        "The teacher gave no valid answer about \(grouped(count)) images. They have the student's "
-          + "answer, and are marked `unanswered`.")
+        "\(cause) \(grouped(count)) images. They have the student's answer, and are marked "
+          + "`unanswered`.")
     }
     if let count = marks[LabelFile.Mark.rejected.rawValue] {
       sentences.append(
@@ -83,9 +87,11 @@ public struct LabelSummary: Codable, Sendable {
     }
     let folder = (student as NSString).deletingLastPathComponent
     lines += ["", "student: \(student)"]
-    lines.append(
-      "to see who is right where they disagree: comd review \(shellWord(folder)) "
-        + "--teacher TEACHER")
+    if hasHumanTeacher != true {
+      lines.append(
+        "to see who is right where they disagree: comd review \(shellWord(folder)) "
+          + "--teacher TEACHER")
+    }
     return lines.joined(separator: "\n")
   }
 
@@ -110,7 +116,8 @@ public struct LabelSummary: Codable, Sendable {
     for (index, certificate) in shown {
       let batch = index == 0 ? "first images" : "added images"
       let noun = certificates.count == 1 ? "images" : batch
-      sentences.append(certificate.sentence(about: "the \(grouped(certificate.images)) \(noun)"))
+      let images = "the \(grouped(certificate.images)) \(noun)"
+      sentences.append(certificate.sentence(about: images, isAccuracy: hasHumanTeacher == true))
     }
     return sentences
   }
@@ -137,29 +144,34 @@ public struct LabelSummary: Codable, Sendable {
 }
 
 extension Certificate {
-  fileprivate func sentence(about images: String) -> String {
+  fileprivate func sentence(about images: String, isAccuracy: Bool) -> String {
     /// A guarantee is rounded down. The tolerance keeps 0.95 from becoming 94.9 %.
     func least(_ share: Double) -> String {
       let thousandths = (share * 1_000 + 1e-6).rounded(.down)
       return percent(thousandths / 1_000)
     }
     let confidence = Int(100 * (1 - Self.risk))
-    var text =
-      "At \(confidence) % confidence, the teacher agrees on at least \(least(agreement)) of "
-      + images
+    let claim =
+      isAccuracy
+      ? "the accuracy is at least \(least(agreement)) on"
+      : "the teacher agrees on at least \(least(agreement)) of"
+    var text = "At \(confidence) % confidence, \(claim) \(images)"
     for (name, share) in recall.sorted(by: <) {
       text += ", and the recall of \(name) is at least \(least(share))"
     }
-    text += drawn == 0 ? ", by its own answers alone." : " (random sample: \(grouped(drawn)))."
+    let withoutSample = ", by \(isAccuracy ? "your" : "its") own answers alone."
+    text += drawn == 0 ? withoutSample : " (random sample: \(grouped(drawn)))."
     if unanswered > 0 {
-      text += " The \(unanswered) images without the teacher's answer count as disagreements."
+      let consequence =
+        isAccuracy ? "your answer count as errors" : "the teacher's answer count as disagreements"
+      text += " The \(unanswered) images without \(consequence)."
     }
     if isMet { return text }
     let targetFlags = recall.isEmpty ? "--agreement" : "--agreement or --recall"
     let remedy =
       isHopeless
       ? ", and they are too many to reach it: lower \(targetFlags), or change the prompt."
-      : ": raise --max-teacher-requests or --budget, and rerun the command."
+      : ": raise --max-teacher-requests\(isAccuracy ? "" : " or --budget"), and rerun the command."
     return text + " That is short of the target" + remedy
   }
 }

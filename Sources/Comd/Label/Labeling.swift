@@ -82,14 +82,23 @@ package struct Labeling: Sendable {
     let isDone = try await certification.certifyWithoutRequests(save: files.saveHistory)
     if isDone { return certification }
 
-    let connection = try TeacherConnection(
-      teacher, for: state.task, state.card, state.budget, on: inference.compute(), run.reporter)
+    let connection = try connectToTeacher(state, inference)
     let certifyingTeacher = CertifyingTeacher(
       model: connection.model, images: images, lines: state.studentLines, asked: state.asked,
-      reporter: run.reporter)
+      isHuman: run.humanTeacher != nil, reporter: run.reporter)
     return try await connection.watching(run.reporter) { [certification] in
       try await certifyingTeacher.complete(certification, save: files.saveHistory)
     }
+  }
+
+  private func connectToTeacher(_ state: LabelingState, _ inference: InferenceOptions) throws
+    -> TeacherConnection
+  {
+    if let person = run.humanTeacher, let digest = run.settings.endpoints[.teacher]?.digest {
+      return TeacherConnection(person, digest: digest, for: state.task, state.budget)
+    }
+    return try TeacherConnection(
+      teacher, for: state.task, state.card, state.budget, on: inference.compute(), run.reporter)
   }
 
   /// Step 4, which replaces the output as a whole.
@@ -98,9 +107,11 @@ package struct Labeling: Sendable {
   ) throws -> LabelSummary {
     var summary = LabelSummary(
       certificates: certification.certificates, skipped: skipped, student: student)
+    if run.humanTeacher != nil { summary.hasHumanTeacher = true }
     let output = LabelOutput(
       certification: certification, lines: state.studentLines, task: state.task,
-      rejected: state.review.rejectedImages)
+      rejected: state.review.rejectedImages,
+      teacherSource: run.humanTeacher == nil ? .teacher : .human)
     try out.replace(images: images) { try output.write(counting: &summary, $0) }
     try state.addCosts(to: &summary)
     try files.saveSummary(summary)

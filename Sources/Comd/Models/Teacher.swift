@@ -36,6 +36,25 @@ public struct Teacher: Hashable, Sendable {
 
   package var isEndpoint: Bool { model.contains("://") || KeySource(written: model) != nil }
 
+  /// Whether it is `--teacher human`. A model folder of that name is `./human`.
+  package var isHuman: Bool { model == EndpointSettings.human.url }
+
+  /// Like `endpoint(for:mayBeAway:)`, for the teacher of a run, which may also be a person.
+  func endpointInRun(of task: ImageTask?) throws -> EndpointSettings? {
+    guard isHuman else { return try endpoint(for: task) }
+    guard self == Teacher(model) else {
+      throw ComdError.invalidInput(
+        "--teacher human takes neither --budget nor the other options of a teacher; to limit the "
+          + "number of images, pass --max-teacher-requests")
+    }
+    guard task?.heads != nil else {
+      throw ComdError.invalidInput(
+        "--teacher human needs --prompt with --choices, or with a --schema whose fields are classes"
+      )
+    }
+    return .human
+  }
+
   /// The settings of its endpoint; nil for a local model. Unless `servedModel` is set, it blocks
   /// while the endpoint lists its models.
   ///

@@ -62,6 +62,16 @@ struct TeacherConnection: Sendable {
       task, prompt, identity: identity, on: ledger, calibrates: card.teacherCalibration, reporter)
   }
 
+  /// - Parameter digest: the person's identity in the run's requests.
+  init(_ person: HumanTeacher, digest: Digest, for task: ImageTask, _ budget: Budget) {
+    self.digest = digest
+    ledger = budget.backend(person, as: .teacher)
+    client = nil
+    model = TaskModel(
+      task, task.prompt(in: .messages, .f32), identity: digest, on: ledger, calibrates: false,
+      .silent)
+  }
+
   /// Compares a model with the student's teacher.
   ///
   /// A run's verdict and certificates are about one teacher, so another is refused. A fallback

@@ -42,6 +42,9 @@ extension Verdict {
 
   var headline: String {
     switch outcome {
+    case .goodEnough where hasHumanTeacher == true: "The student is good enough."
+    case .needsFallback where hasHumanTeacher == true:
+      "The student is good enough if a person checks its least confident answers."
     case .goodEnough: "The student is good enough to replace the teacher."
     case .needsFallback: "The student needs a fallback: with --fallback, it is good enough."
     case .notGoodEnough: "The student is not good enough."
@@ -60,13 +63,7 @@ extension Verdict {
         "The two agree on \(text(agreement.student)) of the validation images.",
       ]
     }
-    let bar =
-      restsOnLabels
-      ? "" : "; without labels, all of that interval has to reach \(percent(agreementMin))"
-    var all = [
-      "It agrees with the teacher on \(text(agreement.student)) of \(agreement.student.total) "
-        + "validation images\(bar)."
-    ]
+    var all = [agreementSentence]
     if let effective = agreement.student.effective {
       all.append(
         "They count as \(Int(effective.rounded())), because near-duplicates, frames or "
@@ -81,7 +78,7 @@ extension Verdict {
     }
     if !beatsMajority, outcome != .goodEnough {
       all.append(
-        "Its agreement is not clearly better than always giving the most frequent answer, "
+        "Its \(measure) is not clearly better than always giving the most frequent answer, "
           + "which agrees on \(percent(agreement.majority.value)).")
     }
     all += reservations + cautions + reviewSentences
@@ -95,7 +92,11 @@ extension Verdict {
       let noun = restsOnLabels ? "labels" : "validation images"
       all.append("About \(grouped(moreImages)) more \(noun) would decide.")
     }
-    if let share = fallbackShare, share > 0 {
+    if let share = fallbackShare, share > 0, hasHumanTeacher == true {
+      all.append(
+        "For an accuracy of \(percent(assessedFallbackAgreement)), check the \(percent(share)) of "
+          + "its answers that have the lowest confidence.")
+    } else if let share = fallbackShare, share > 0 {
       let assessed = assessedFallbackAgreement
       let option = assessed == Self.fallbackAgreement ? "" : " with --agreement \(assessed)"
       all.append(
@@ -107,6 +108,17 @@ extension Verdict {
       }
     }
     return all
+  }
+
+  private var agreementSentence: String {
+    let share = text(agreement.student)
+    let images = "\(agreement.student.total) validation images"
+    let bar = "all of that interval has to reach \(percent(agreementMin))"
+    if hasHumanTeacher == true {
+      return "Its accuracy is \(share) on \(images)" + (restsOnLabels ? "." : "; \(bar).")
+    }
+    let sentence = "It agrees with the teacher on \(share) of \(images)"
+    return sentence + (restsOnLabels || followsNames ? "." : "; without labels, \(bar).")
   }
 
   /// Compares both models on the human labels, and says what those decide.
@@ -136,6 +148,9 @@ extension Verdict {
 
   var advice: [String] {
     guard hasValidationSet else { return [] }
+    if followsNames, restsOnAgreement, outcome == .unknown {
+      return ["To compare the student with the teacher, run `comd review` with the run's folder."]
+    }
     if outcome == .goodEnough { return adviceOnTraining + adviceOnWeakClasses }
     var all = adviceOnTraining + adviceOnImproving + adviceOnDeciding
     // The advice for a classifier has the whole command.
@@ -225,7 +240,7 @@ extension Verdict {
       all.append(
         "To decide, give the next run more images and requests, and --validation-size \(size).")
     }
-    if hasEnoughToLabel {
+    if hasEnoughToLabel, hasHumanTeacher != true {
       all.append(
         "Where they disagree, the teacher may be the one that is wrong: `comd review` with the "
           + "run's folder lets you decide. To measure both accuracies, fill in `label` in the "
@@ -314,7 +329,7 @@ extension Verdict {
       if isText { row.append(part.characterErrorRate.map { percent($0) } ?? "–") }
       return row
     }
-    var header = ["agreement", "images", "student (95 % interval)"]
+    var header = [measure, "images", "student (95 % interval)"]
     if agreement.untrained != nil { header.append("before fine-tuning") }
     header.append("majority answer")
     if isText { header.append("character error rate") }

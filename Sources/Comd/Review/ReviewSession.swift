@@ -33,7 +33,7 @@ package actor ReviewSession {
     var open: Int
     /// Whether more images will come.
     var isBusy: Bool
-    /// Whether the sample shows which model is better.
+    /// Whether the decisions show which model is better, or that the class names are.
     var isClear: Bool
     var result: [String]
   }
@@ -99,11 +99,27 @@ package actor ReviewSession {
 
   /// What the verdict takes in, on the page and in the run's files; nil until the review has begun.
   private var begunReview: Verdict.Review? {
-    state.decisions.isEmpty && state.drawn.isEmpty ? nil : review
+    let disputes = Set(answers.disputes.map(\.digest))
+    let hasDecisions = state.decisions.contains { !disputes.contains($0.image.digest) }
+    return hasDecisions || !state.drawn.isEmpty ? review : nil
   }
 
+  private var secondOpinion: SecondOpinion? {
+    state.review(report.verdict?.secondOpinion, of: answers, task).opinion
+  }
+
+  /// Whether this review has shown that the next student should follow the class names.
+  private var hasFavoredNames: Bool {
+    guard let secondOpinion, !answers.disputes.isEmpty else { return false }
+    return secondOpinion.isDecided && secondOpinion.favorsNames
+  }
+
+  /// Disputes between the teacher and the class names come first: if the names win, this student is
+  /// not worth a review.
   private func open(amongSuspects: Bool = false) -> [RunAnswers.Image] {
-    state.open(of: answers, task, amongSuspects: amongSuspects)
+    let disagreements = state.open(of: answers, task, amongSuspects: amongSuspects)
+    if amongSuspects { return disagreements }
+    return state.review(report.verdict?.secondOpinion, of: answers, task).open + disagreements
   }
 
   private func path(of name: String) -> String {
@@ -141,8 +157,7 @@ package actor ReviewSession {
         let file = try? InputImage(file: path(of: image.name)),
         file.digest == image.digest
       else { return nil }
-      return try Data(
-        thumbnail(file.read(), name: image.name, mapping: card.pixelMapping, edge: 1_280))
+      return try file.forReview(card.pixelMapping)
     default: return nil
     }
     roundsAllowed = Self.roundsPerRequest
@@ -161,7 +176,7 @@ package actor ReviewSession {
       allowsBoth: task.allowsSeveralAnswers, item: item,
       decided: state.decisions.count, open: waiting.count,
       isBusy: amongSuspects ? state.suspects == nil : mayDraw,
-      isClear: review.better != nil, result: result)
+      isClear: review.better != nil || hasFavoredNames, result: result)
   }
 
   /// The state in memory changes only once it is on disk.
@@ -182,6 +197,10 @@ package actor ReviewSession {
     var verdict = report.verdict
     verdict?.setReview(begunReview)
     var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
+    if hasFavoredNames {
+      lines.insert("The class names are more accurate than the teacher.", at: 0)
+    }
+    lines += secondOpinion?.sentences ?? []
     if review.better == nil, !mayDraw, open().isEmpty {
       lines.append(
         "For a larger sample, rerun with --teacher, or with a higher --max-teacher-requests."
@@ -202,6 +221,10 @@ package actor ReviewSession {
     let review = begunReview
     report.verdict?.setReview(review)
     try store.setValue(RunStore.reviewFact, review)
+    if let secondOpinion {
+      report.verdict?.secondOpinion = secondOpinion
+      try store.setValue(RunStore.reviewedOpinionFact, secondOpinion)
+    }
     try report.updateUsage(from: store)
     try report.save(in: folder)
     try report.verdict?.updateModelCard(at: folder + "/student/README.md")
@@ -215,7 +238,7 @@ package actor ReviewSession {
   ///
   /// - Parameter limit: see `ReviewBudget`.
   package func work(teacher: Teacher?, limit: Int?) async throws {
-    isPublished = begunReview == nil
+    isPublished = state.decisions.isEmpty && state.drawn.isEmpty
     mayDraw = teacher != nil
     if !mayDraw, answers.validation.isEmpty, state.drawn.isEmpty {
       reporter.warning("this run has no validation set, so a random sample needs --teacher")

@@ -1,4 +1,5 @@
 import ComdDomain
+import ComdSchemas
 import Foundation
 import ComdJSON
 import ComdRecipes
@@ -62,6 +63,28 @@ struct ReviewState: Codable, Sendable {
       answers.decision == nil && !task.agree(answers.teacher, answers.student)
     }
     return undecided.map(\.image)
+  }
+
+  /// A run's second opinion with the decisions so far, and the disputes that it may still need.
+  func review(_ opinion: SecondOpinion?, of run: RunAnswers, _ task: ImageTask)
+    -> (opinion: SecondOpinion?, open: [RunAnswers.Image])
+  {
+    guard var reviewed = opinion?.unreviewed, let heads = task.heads, !run.disputes.isEmpty else {
+      return (opinion, [])
+    }
+    var open = run.disputes[...]
+    while !reviewed.isDecided, let image = open.first,
+      let decision = decisions.last(where: { $0.image.digest == image.digest })
+    {
+      open.removeFirst()
+      guard let teacher = image.teacher.flatMap(heads.classes),
+        let names = image.student.flatMap(heads.classes)
+      else { continue }
+      reviewed.record(
+        SecondOpinion.Answers(teacher: teacher, names: names),
+        label: decision.label.flatMap(heads.classes), heads, isLast: open.isEmpty)
+    }
+    return (reviewed, reviewed.isDecided ? [] : Array(open))
   }
 
   /// The decisions as a file for `--labels`.

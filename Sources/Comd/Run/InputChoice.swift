@@ -70,8 +70,11 @@ struct InputChoice: Sendable {
   /// The precision in which the student answers.
   var precision: Precision { settings.answeringPrecision ?? settings.models.student.precision }
 
-  /// An external engine runs only on workers.
-  var canAskTeacher: Bool { !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil }
+  /// An external engine runs only on workers, and a person is asked only by the coordinator.
+  var canAskTeacher: Bool {
+    if let endpoint = settings.endpoints[.teacher] { return !endpoint.isHuman }
+    return !settings.isExternal(.teacher)
+  }
 
   private var pixelMapping: PixelMapping { settings.task?.pixelMapping ?? .standard }
 

@@ -2,6 +2,7 @@ import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
+import ComdSchemas
 import Foundation
 import ComdRecipes
 import ComdSettings
@@ -14,6 +15,9 @@ extension Run {
   ///
   /// - Returns: the findings, also as text.
   package func preview() async throws -> (findings: any Encodable & Sendable, text: String) {
+    guard humanTeacher == nil else {
+      throw ComdError.invalidInput("--preview shows a model's answers: omit it for --teacher human")
+    }
     guard settings.task?.maxTeacherRequests != 0 else {
       throw ComdError.invalidInput("a preview sends requests: pass --max-teacher-requests")
     }
@@ -85,7 +89,12 @@ private struct Preview: Sendable {
   func run() async throws -> (Findings, String) {
     defer { stored.close() }
     let answers = try await stored.asking(settings, reporter, ask)
-    let findings = try forecast(answers.value, timing: answers.timing)
+    var findings = try forecast(answers.value, timing: answers.timing)
+    do {
+      try compareWithClassNames(&findings)
+    } catch  where !Task.isCancelled {
+      reporter.warning("the answers are not compared with the class names: \(error)")
+    }
     let path = runFolder + "/preview.html"
     try write(Data(page(findings).utf8), toFile: path)
     reporter.info(
@@ -116,6 +125,24 @@ private struct Preview: Sendable {
         row.problem = reason
       }
       return row
+    }
+  }
+
+  private func compareWithClassNames(_ findings: inout Findings) throws {
+    guard let heads = task.definition.heads,
+      let classifier = try ZeroShotClassifier(settings, fetch: { try $0.download(reporter) })
+    else { return }
+    var compared: [Int: SecondOpinion.Answers] = [:]
+    for (row, item) in shown.enumerated() {
+      try Task.checkCancellation()
+      guard let teacher = findings.answers[row].answer.flatMap(heads.classes) else { continue }
+      let names = try classifier.classes(of: stored.image(item))
+      compared[row] = SecondOpinion.Answers(teacher: teacher, names: names)
+    }
+    let opinion = SecondOpinion(on: Array(compared.values), heads, subject: stored.teacher)
+    findings.secondOpinion = opinion
+    for (row, answers) in compared {
+      findings.answers[row].classNames = opinion?.alternative(to: answers, heads)
     }
   }
 
@@ -158,11 +185,7 @@ private struct Preview: Sendable {
       let correctCount = findings.answers.count(where: isCorrect)
       lines.append("The teacher gets \(correctCount) of \(labeledCount) labels right.")
     }
-    lines += findings.sentences(settings)
-    if settings.classifier?.isAutomatic == true {
-      lines.append("The first run on a machine also downloads up to 1.6 GB of vision encoders.")
-    }
-    return lines
+    return lines + (findings.secondOpinion?.sentences ?? []) + findings.sentences(settings)
   }
 
   private func isCorrect(_ row: Findings.Answer) -> Bool {
@@ -177,7 +200,7 @@ private struct Preview: Sendable {
         name: item.name,
         [
           ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
-          ("label", row.label),
+          ("class names", row.classNames), ("label", row.label),
           ("problem", row.problem),
         ])
     }

@@ -4,6 +4,7 @@ import ComdDomain
 import ComdInference
 import ComdSettings
 import ComdStore
+import ComdTasks
 import Foundation
 
 // What the previews of a task and of a run with instructions share.
@@ -18,6 +19,8 @@ struct PreviewFindings: Encodable {
     var answer: String?
     var confidence: Double?
     var label: String?
+    /// The zero-shot answer of the class names, where `secondOpinion` counts it as a disagreement.
+    var classNames: String?
     var problem: String?
     var promptTokens: Int?
   }
@@ -32,6 +35,7 @@ struct PreviewFindings: Encodable {
   var teacherTokens: Int?
   var teacherCost: Double?
   var studentSeconds: Double?
+  var secondOpinion: SecondOpinion?
 
   /// Extrapolates the teacher's time, tokens and cost from the preview's requests to the run's.
   mutating func extrapolate(_ timing: TeacherTiming, _ ledger: Ledger, _ settings: RunSettings)

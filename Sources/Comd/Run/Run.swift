@@ -49,6 +49,8 @@ public struct Run: Sendable {
   package let folder: String
   var resultsFrom: String?
   let reporter: Reporter
+  /// Nil unless a person is the teacher. Whoever starts the run has to serve their page.
+  package private(set) var humanTeacher: HumanTeacher?
   /// Nil for a trial run, whose settings exist only in memory.
   private let configFile: ConfigFile?
 
@@ -113,6 +115,10 @@ public struct Run: Sendable {
     }
     configFile = try ConfigFile(reading: configPath)
     settings = try configured.withModels(of: folder, after: resultsFrom, reporter)
+    if settings.hasHumanTeacher, let task = settings.task {
+      humanTeacher = try HumanTeacher(
+        task.definition, pixelMapping: task.pixelMapping, runFolder: folder)
+    }
   }
 
   /// A trial run. The models of `settings` must already be resolved by `withModels`.
@@ -138,6 +144,7 @@ public struct Run: Sendable {
     -> Result
   {
     try Self.requireValid(workers: workers)
+    try requireModelAsTeacher()
     guard settings.engine == nil || settings.keyVariables.isEmpty else {
       throw .invalidInput(
         "the commands of `engine` would inherit this process's API keys: use `comd run`")
@@ -146,6 +153,12 @@ public struct Run: Sendable {
     return try await libraryCall {
       try await start(.tasks(workers), threads: threadsPerWorker)
     }
+  }
+
+  /// The library serves no pages.
+  func requireModelAsTeacher() throws(ComdError) {
+    if humanTeacher == nil { return }
+    throw .invalidInput("a human teacher needs the page of `comd run` or `comd label`")
   }
 
   static func requireValid(workers: Int) throws(ComdError) {
@@ -204,16 +217,18 @@ public struct Run: Sendable {
     -> CoordinatorService
   {
     let log = reporter.serviceLog("coordinator")
-    return CoordinatorService(
+    var service = CoordinatorService(
       settings: settings, runFolder: folder, keysFolder: keys, allowsOtherPorts: allowsOtherPorts,
       log: log
     ) { opened in
       try DistillationProgram(
         settings, in: opened, configText: configFile?.text ?? "", resultsFrom: resultsFrom, log: log
       ) { encoder in
-        try ModelSource.path(of: encoder.hubName?.description ?? encoder.model, reporter)
+        try encoder.download(reporter)
       }
     }
+    service.humanTeacher = humanTeacher
+    return service
   }
 
   private func result(_ end: RunEnd) throws -> Result {
@@ -230,6 +245,13 @@ public struct Run: Sendable {
     }
     return Result(
       student: folder + "/student", verdict: report.verdict, reportFile: file, report: report)
+  }
+}
+
+extension ClassifierSettings.Encoder {
+  /// The folder with its weights, which are downloaded if necessary.
+  func download(_ reporter: Reporter) throws -> String {
+    try ModelSource.path(of: hubName?.description ?? model, reporter)
   }
 }
 

@@ -79,6 +79,15 @@ extension RunOptions {
   /// Uses the teacher of these options if they have one. Otherwise the earlier teacher stays, but
   /// an endpoint loses its API key and gets no requests.
   private func replaceTeacher(in settings: inout RunSettings, for task: ImageTask) throws {
+    if teacher.isHuman {
+      settings.models.teacher = .endpoint
+      settings.endpoints[.teacher] = try teacher.endpointInRun(of: task)
+      return
+    }
+    if settings.hasHumanTeacher {
+      if teacher == Teacher("") { return }
+      settings.endpoints = [:]
+    }
     let earlier = settings.endpoints[.teacher]
     // A resolution alone does not name another teacher.
     var named = teacher

@@ -143,7 +143,7 @@ extension RunOptions {
     try requireConsistency()
     var teacher = teacher
     try teacher.keepServedModel(saved?.endpoints[.teacher]?.model)
-    let endpoint = try teacher.endpoint(for: task)
+    let endpoint = try teacher.endpointInRun(of: task)
     let models = ModelsSettings(
       teacher: endpoint == nil ? .teacher(named: teacher.model) : .endpoint,
       student: .student(named: studentModel ?? TaskSettings.defaultStudent))

@@ -100,5 +100,8 @@ package func validating(_ check: () throws -> Void) throws {
 
 /// Checks that an option is an existing file or folder, or a well-formed Hub ID.
 package func requireModel(_ option: String, _ model: String) throws {
+  if ["--teacher", "--fallback"].contains(option), Teacher(model).isHuman {
+    throw ComdError.invalidInput("\(option): only `comd run` and `comd label` can ask a person")
+  }
   if hubName(model) == nil { try requireFile(option, model) }
 }

@@ -7,12 +7,16 @@ import ComdLocks
 
 /// Like `untilStopped`, while a separate process serves the run's dashboard, so that no request,
 /// however large or malicious, can disturb the run. The run continues if that cannot start.
+/// Only a run with a human teacher, which cannot do without its page, serves it by itself.
 ///
 /// - Parameter allowsOtherPort: whether a port that is in use is replaced by a free one.
 func withDashboard<Result: Sendable>(
   of run: Run, allowsOtherPort: Bool, _ work: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {
   try await untilStopped {
+    if let teacher = run.humanTeacher {
+      return try await withPage(of: teacher, in: run, allowsOtherPort: allowsOtherPort, work)
+    }
     guard let endpoint = run.settings.coordinator.dashboard else { return try await work() }
     let options =
       ["--dir", run.folder, "--listen", endpoint.authority, "--exit-with", "\(getpid())"]

@@ -29,7 +29,8 @@ public struct ClassHeads: Hashable, Sendable {
   private static let integersMax = 32
   /// The most classes of all heads together.
   public static let classesMax = 4_096
-  private static let wholeAnswer = "answer"
+  /// The name of the head of an answer without fields.
+  public static let wholeAnswer = "answer"
 
   public let heads: [Head]
   private let root: Part
@@ -113,6 +114,30 @@ public struct ClassHeads: Hashable, Sendable {
     }
     let found = classes(root, try? JSONParser.parse(Array(answer.utf8), .strict))
     return found.contains(nil) ? nil : found.compactMap(\.self)
+  }
+
+  /// The answer with this class for each head. It is nil if a class does not exist, or if the
+  /// schema does not allow the combination, such as too many members of a set.
+  public func answer(withClasses classes: [Int]) -> String? {
+    guard classes.count == heads.count else { return nil }
+    let logprobs = zip(sizes, classes).map { size, chosen in
+      (0..<size).map { $0 == chosen ? Float(0) : -1 }
+    }
+    let text = answer(logprobs).text
+    return self.classes(of: text) == classes ? text : nil
+  }
+
+  /// For each head, the classes that earlier heads lack.
+  ///
+  /// - Returns: nil unless these are the earlier heads with at least one more class.
+  public func classesAdded(to earlier: ClassHeads) -> [[Int]]? {
+    let keepsAll = heads.elementsEqual(earlier.heads) { head, old in
+      head.name == old.name && Set(old.labels).isSubset(of: head.labels)
+    }
+    guard keepsAll, sizes != earlier.sizes else { return nil }
+    return zip(heads, earlier.heads).map { head, old in
+      head.labels.indices.filter { !old.labels.contains(head.labels[$0]) }
+    }
   }
 
   /// The most probable answer, as constrained decoding would write it, and its logprob if the heads

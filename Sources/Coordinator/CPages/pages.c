@@ -48,6 +48,12 @@ static const unsigned char run_js[] = {
 static const unsigned char server_js[] = {
 #embed "files/server.js"
 };
+static const unsigned char teach_html[] = {
+#embed "files/teach.html"
+};
+static const unsigned char teach_js[] = {
+#embed "files/teach.js"
+};
 static const unsigned char words_js[] = {
 #embed "files/words.js"
 };
@@ -73,6 +79,8 @@ static const struct comd_page pages[] = {
     PAGE("review.js", review_js),
     PAGE("run.js", run_js),
     PAGE("server.js", server_js),
+    PAGE("teach.html", teach_html),
+    PAGE("teach.js", teach_js),
     PAGE("words.js", words_js),
     PAGE("workers.js", workers_js),
 };

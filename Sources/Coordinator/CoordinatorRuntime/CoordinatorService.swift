@@ -1,6 +1,6 @@
 import ComdBlobStore
 public import ComdCoordinatorCore
-import ComdDomain
+package import ComdDomain
 public import ComdExecutors
 import Foundation
 package import Logging
@@ -54,6 +54,8 @@ public struct CoordinatorService: Sendable {
   private let log: Logger
   /// Where large files are linked for workers on this machine, which then need no copy.
   package var sharedFolder: String?
+  /// Answers the teacher's requests, if the settings name a person as the teacher.
+  package var humanTeacher: (any Backend)?
 
   /// - Parameter makeProgram: called before any port is opened. It throws if the run in the folder
   ///   was started with other inputs.
@@ -131,7 +133,8 @@ public struct CoordinatorService: Sendable {
     let admin = AdminHandler(
       loop: loop, control: control, keys: updates, store: store, budget: budget, log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
-    let services = try ModelServices(settings, budget: budget, log: log) {
+    let services = try ModelServices(settings, budget: budget, humanTeacher: humanTeacher, log: log)
+    {
       try fileDigests.content(of: $0)
     }
 

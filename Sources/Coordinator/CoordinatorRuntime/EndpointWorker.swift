@@ -6,8 +6,8 @@ import Logging
 import ComdStore
 import ComdTransport
 
-/// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint. Runs in the
-/// coordinator's process, so that no worker needs the API key.
+/// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint, or to a human
+/// teacher. Runs in the coordinator's process, so that no worker needs the API key.
 actor EndpointWorker {
   private let id: WorkerID
   private let service: ModelServices.Service
@@ -129,7 +129,7 @@ actor EndpointWorker {
     while !Task.isCancelled {
       sequence += 1
       let holding = answered.union(questions.keys).sorted()
-      let free = await service.client.capacity - holding.count
+      let free = await service.capacity - holding.count
       try await loop.handle(
         .received(
           .heartbeat(
@@ -138,7 +138,7 @@ actor EndpointWorker {
               training: nil, trainingStatus: nil)), from: id))
       let reports = unacknowledged.sorted { $0.key < $1.key }.map(\.value)
       if !reports.isEmpty { try await loop.handle(.received(.reports(reports), from: id)) }
-      let now = await service.client.trouble
+      let now = await service.client?.trouble
       if now != trouble { await loop.setTrouble(now, of: id.name) }
       trouble = now
       try await Task.sleep(for: heartbeatEvery)

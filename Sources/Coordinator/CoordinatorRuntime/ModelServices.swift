@@ -6,18 +6,24 @@ package import Logging
 public import ComdSettings
 import ComdStore
 
-/// The OpenAI-compatible endpoints that serve some of a run's models.
+/// The models of a run that no worker runs: OpenAI-compatible endpoints, or a human teacher.
 package struct ModelServices: Sendable {
   struct Service: Sendable {
     /// The model's first role, which also names its worker.
     var role: ModelRole
     var model: Digest
-    var client: ChatClient
-    /// The client behind the ledger, for each role that the model may have.
+    /// Nil for a human teacher.
+    var client: ChatClient?
+    /// The model behind the ledger, for each role that it may have.
     var backends: [ModelRole: LedgerBackend]
 
+    var capacity: Int { get async { await backends[role]?.capacity ?? 0 } }
+
+    /// - Precondition: it has a client.
     func check(showing image: InputImage? = nil) async throws -> ChatReply {
-      guard let backend = backends[role] else { preconditionFailure("every role has a backend") }
+      guard let client, let backend = backends[role] else {
+        preconditionFailure("only an endpoint is checked")
+      }
       return try await backend.counting { await client.check(showing: image, within: .seconds(60)) }
     }
   }
@@ -28,12 +34,17 @@ package struct ModelServices: Sendable {
 
   /// - Throws: `PreparationError` if an API key cannot be read.
   init(
-    _ settings: RunSettings, budget: Budget, log: Logger,
+    _ settings: RunSettings, budget: Budget, humanTeacher: (any Backend)? = nil, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     self.image = image
     for role in ModelRole.allCases {
       guard let endpoint = settings.endpoints[role] else { continue }
+      if endpoint.isHuman, let humanTeacher {
+        let backend = budget.backend(humanTeacher, as: role)
+        services.append(Service(role: role, model: endpoint.digest, backends: [role: backend]))
+        continue
+      }
       if let shared = services.first(where: { $0.model == endpoint.digest }) {
         if settings.endpoints[shared.role]?.url != endpoint.url {
           log.warning(
@@ -64,7 +75,7 @@ package struct ModelServices: Sendable {
   /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does
   ///   not report the usage that `budget` needs. An unresponsive one may still be starting.
   package func check(_ settings: RunSettings, _ log: Logger) async throws {
-    for service in services {
+    for service in services where service.client != nil {
       let name = "the \(service.role.rawValue)'s endpoint"
       switch try await firstReply(of: service, log) {
       case .answer(_, let usage):
@@ -86,7 +97,7 @@ package struct ModelServices: Sendable {
   /// - Throws: `PreparationError` if an endpoint accepts only text.
   package func check(showing digest: Digest) async throws {
     let image = InputImage(name: digest.hex, digest: digest) { try self.image(digest) }
-    for service in services {
+    for service in services where service.client != nil {
       func failure() async throws -> String? {
         switch try await service.check(showing: image) {
         case .refused(let reason, _), .trouble(let reason): reason
@@ -108,7 +119,8 @@ package struct ModelServices: Sendable {
   private func firstReply(of service: Service, _ log: Logger) async throws -> ChatReply {
     let notice = Task {
       try await Task.sleep(for: .seconds(5))
-      log.warning("waiting for the first reply from \(service.client.address): is a model loaded?")
+      guard let address = service.client?.address else { return }
+      log.warning("waiting for the first reply from \(address): is a model loaded?")
     }
     defer { notice.cancel() }
     let reply = try await service.check()

@@ -15,6 +15,14 @@ public final class StatusServer: Sendable {
   /// Answers a request below `/review/`, which has a body if it is a POST. Nil is "not found".
   public typealias Review = @Sendable (_ route: String, _ body: Data?) async throws -> Data?
 
+  /// The page at `/review`.
+  public enum ReviewPage: String, Sendable {
+    /// `comd review`.
+    case disagreements = "review.html"
+    /// `--teacher human`.
+    case teaching = "teach.html"
+  }
+
   /// What `Review` throws for a request that is the client's mistake.
   public struct BadRequest: Error {
     let reason: String
@@ -22,6 +30,7 @@ public final class StatusServer: Sendable {
   }
 
   private let review: Review?
+  private let reviewPage: ReviewPage
   private let server: HTTPServer
   private let source: RunSource
   private let recent: RecentStatus
@@ -38,9 +47,11 @@ public final class StatusServer: Sendable {
 
   /// - Parameter runFolder: the folder of the run whose examples are served.
   /// - Throws: if the folder cannot be written.
-  public init(_ endpoint: Endpoint, runFolder: String, source: RunSource, review: Review? = nil)
-    throws
-  {
+  public init(
+    _ endpoint: Endpoint, runFolder: String, source: RunSource,
+    reviewPage: ReviewPage = .disagreements, review: Review? = nil
+  ) throws {
+    self.reviewPage = reviewPage
     self.source = source
     self.review = review
     self.runFolder = runFolder
@@ -85,7 +96,7 @@ public final class StatusServer: Sendable {
       let page =
         switch name {
         case "", "examples", "workers", "history": "index.html"
-        case "review": "review.html"
+        case "review": reviewPage.rawValue
         default: name
         }
       if let file = pageFiles[page] { return reply(file, mediaType(of: page)) }

@@ -15,6 +15,20 @@ public struct ClassNames: Sendable {
     self.columns = columns
   }
 
+  /// For each head, the class whose name is most similar to an image with these features.
+  ///
+  /// - Parameter sizes: the number of classes of each head.
+  public func nearestClasses(to features: [Float], sizes: [Int]) -> [Int] {
+    var scores = embeddings.map { embedding -> Double in
+      let product = zip(embedding, features[columns]).reduce(Float(0)) { $0 + $1.0 * $1.1 }
+      return Double(product / max(1e-9, length(of: embedding[...])))
+    }[...]
+    return sizes.map { size in
+      defer { scores.removeFirst(size) }
+      return argmax(Array(scores.prefix(size)))
+    }
+  }
+
   /// The linear layer, (classes, `columns`), whose outputs are about the cosine similarities of an
   /// image to the names. It divides by the mean length of these images' embeddings instead of each
   /// one's own, so that it can be added to linear heads.

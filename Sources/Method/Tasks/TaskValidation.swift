@@ -111,14 +111,16 @@ public struct TaskValidation: Sendable {
   /// Gives the teacher full credit for each valid answer, and describes the invalid ones.
   ///
   /// - Throws: `UnusableTeacher`, so that the teacher is not asked about the training images.
-  public func score(teacher: [Int: GenerationResult]) throws -> ValidationCredits {
+  public func score(teacher: [Int: GenerationResult], isHuman: Bool = false) throws
+    -> ValidationCredits
+  {
     let images = evaluatedImages(teacher: teacher, untrained: [:], student: [:])
       .filter(\.isValidation)
     let valid = images.indices.filter { images[$0].teacher != nil }
     var score = ValidationCredits(Dictionary(uniqueKeysWithValues: valid.map { ($0, 1.0) }))
     score.note = teacherPrior(teacher).note
     score.warning = try Self.check(
-      images.indices.map { teacher[$0] }, to: task, about: "validation")
+      images.indices.map { teacher[$0] }, to: task, about: "validation", isHuman: isHuman)
     return score
   }
 
@@ -127,17 +129,28 @@ public struct TaskValidation: Sendable {
   /// - Parameter role: what the images are for, as in "validation images".
   /// - Returns: a warning if some replies are invalid.
   /// - Throws: `UnusableTeacher` if most are.
-  public static func check(_ replies: [GenerationResult?], to task: ImageTask, about role: String)
+  public static func check(
+    _ replies: [GenerationResult?], to task: ImageTask, about role: String, isHuman: Bool
+  )
     throws -> String?
   {
     let invalid = replies.filter { reply in reply.flatMap { task.answer(in: $0, prior: nil) } == nil
     }
     guard let first = invalid.first else { return nil }
+    let isUnusable = 2 * invalid.count > replies.count
+    if isHuman {
+      let message =
+        "you could not tell on \(invalid.count) of the \(replies.count) \(role) images. Such "
+        + "images count as errors, and can put the target out of reach. To give them a class, add "
+        + "one such as `unclear`, with a new --dir and --results-from this run"
+      if isUnusable { throw UnusableTeacher(description: message) }
+      return message
+    }
     let example = String(first?.text.prefix(100) ?? "").debugDescription
     let problem =
       "\(invalid.count) of \(replies.count) answers about the \(role) images are "
       + "invalid or refusals, such as \(example)"
-    if 2 * invalid.count > replies.count {
+    if isUnusable {
       throw UnusableTeacher(
         description:
           "models.teacher: \(problem); try another prompt or teacher in a new --dir, with --preview"

@@ -10,6 +10,9 @@ extension Verdict {
 
   public var hasValidationSet: Bool { agreement.student.total > 0 || unmeasuredImages != nil }
 
+  /// The name of the fraction of the student's answers that are the teacher's.
+  public var measure: String { hasHumanTeacher == true ? "accuracy" : "agreement" }
+
   /// Whether the outcome rests on human labels, and not on agreement with the teacher.
   public var restsOnLabels: Bool {
     accuracy.map { $0.isRepresentative && $0.student.total >= Self.labelsMin } ?? false
@@ -116,6 +119,7 @@ extension Verdict {
       : "The student has not learned these answers"
     return (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
       + WeakClass.sentence("\(knowledge), which no training image has:", names)
+      + (secondOpinion?.sentences ?? [])
   }
 
   /// Finds the classes that are significantly weak.

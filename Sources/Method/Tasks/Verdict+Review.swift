@@ -165,7 +165,9 @@ extension Verdict {
     let hasWeakClass = !weakClassesAfterReview.isEmpty || review.missed?.isEmpty == false
     guard restsOnReview || hasWeakClass else { return }
     if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
-      outcome = doubts.isEmpty && beatsMajority ? .goodEnough : .unknown
+      // A student that follows the class names is not meant to agree with the teacher.
+      let hasLearned = beatsMajority || (followsNames && review.better == .student)
+      outcome = doubts.isEmpty && hasLearned ? .goodEnough : .unknown
     } else if before != .needsFallback {
       outcome = .notGoodEnough
     }

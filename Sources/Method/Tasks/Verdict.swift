@@ -144,6 +144,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// The signs that the validation set flatters the student. The key is absent if none was found.
   public var gaps: [AgreementGap]?
   public var prompt: String
+  /// True if a person was the teacher, so that agreement is accuracy. Otherwise it is absent.
+  public var hasHumanTeacher: Bool?
   public var agreement: Agreement
   /// The agreement within each of the teacher's classes, and in each field of the schema.
   public var classes: [Agreement] = []
@@ -157,6 +159,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// With more classes, `confusion` is empty: it would make a report of many megabytes.
   static let confusionClassesMax = 200
   public var accuracy: Accuracy?
+  /// Absent unless the teacher often disagrees with the class names.
+  public var secondOpinion: SecondOpinion?
   /// The result of `comd review`, and the outcome that the verdict had without it.
   public internal(set) var review: Review?
   var outcomeBeforeReview: Outcome?

@@ -15,7 +15,7 @@ final class ClassNameEmbedder {
   /// The texts between two checks for cancellation, which take a few seconds.
   private static let batchSize = 50
 
-  private let captions: [String]
+  let captions: [String]
   private let task: PlannedTask
   /// By the extractor's digest.
   private var known: [Digest: ClassNames?] = [:]
@@ -108,6 +108,14 @@ extension ClassHeads {
         return "this is a photo."
       }
       return "this is a photo of \(shown)."
+    }
+  }
+
+  /// The classes that the names alone give an image. A head with a class that is an absence has
+  /// none.
+  func zeroShotClasses(of features: [Float], by names: ClassNames) -> [Int?] {
+    zip(heads, names.nearestClasses(to: features, sizes: sizes)).map { head, nearest in
+      head.labels.allSatisfy { head.subject(of: $0) != nil } ? nearest : nil
     }
   }
 }

@@ -104,6 +104,8 @@ final class ClassifierKind: ActiveLearner {
         + (isFrozen ? "fitted" : "fine-tuned"),
       usage: classifierUsage(side: outcome.side) + (outcome.report.earlyExits?.usage ?? ""),
       classifier: report(of: outcome, examples: examples), gap: outcome.gap)
+    description.keptAnswers = outcome.keptAnswers ?? []
+    description.secondOpinion = outcome.secondOpinion
     if isFrozen {
       let speedWithExits = outcome.report.earlyExits?.imagesPerSecond
       description.speed = (

@@ -45,7 +45,7 @@ struct FeatureExtractor {
     let store = task.store
     let source = try task.inputs.fetchEncoder(encoder)
     let config = try ClassifierConfig(encoderAt: source, side: encoder.pixels, layers: layers)
-    let fact = "extractor_\(index)_\(layers ?? 0)"
+    let fact = Self.fact(ofEncoder: index, layers: layers)
     if reusesStored, let stored: Digest = try store.value(fact) {
       model = stored
     } else {
@@ -63,6 +63,11 @@ struct FeatureExtractor {
     self.source = source
     self.config = config
     self.task = task
+  }
+
+  /// The fact with the digest of an extractor that the run has stored.
+  static func fact(ofEncoder index: Int, layers: Int?) -> String {
+    "extractor_\(index)_\(layers ?? 0)"
   }
 
   var array: JobArray { .features(of: model) }
@@ -138,7 +143,7 @@ struct FeatureExtractor {
   }
 
   /// - Returns: distinct images, sorted.
-  private func withoutFeatures(_ images: [Digest]) throws -> [Digest] {
+  func withoutFeatures(_ images: [Digest]) throws -> [Digest] {
     let addresses = images.map { Digest(of: request(about: $0)) }
     let known = try task.store.ledger.known(addresses)
     let missing = zip(images, addresses).filter { _, address in !known.contains(address) }

@@ -37,6 +37,12 @@ final class FeatureStore {
     unreadable.formUnion(failed)
   }
 
+  /// Whether the run has used an encoder, which then needs no download.
+  func hasTried(_ encoder: Int) throws -> Bool {
+    let fact = FeatureExtractor.fact(ofEncoder: encoder, layers: encoders[encoder].layers)
+    return try task.store.fact(fact) != nil
+  }
+
   func extractor(_ encoder: Int) throws -> FeatureExtractor {
     if let known = extractors[encoder] { return known }
     let configured = try makeExtractor(encoder, layers: encoders[encoder].layers)

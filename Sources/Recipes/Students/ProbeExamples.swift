@@ -41,9 +41,12 @@ struct ProbeExamples {
   var images: [Digest] { examples.map(\.image) }
   var names: [String] { examples.map(\.name) }
 
+  /// (examples, heads).
+  var classes: [[Int]] { examples.map(\.classes) }
+
   var targets: ProbeTargets {
     ProbeTargets(
-      sizes: headSizes, classes: examples.map(\.classes),
+      sizes: headSizes, classes: classes,
       probabilities: examples.map(\.probabilities))
   }
 
@@ -61,6 +64,19 @@ struct ProbeExamples {
     var sample = self
     sample.examples = Array(examples.prefix(count))
     return sample
+  }
+
+  mutating func append(_ image: TaskSplit.Item, classes: [Int]) {
+    examples.append(
+      Example(image: image.digest, name: image.name, classes: classes, probabilities: []))
+  }
+
+  /// Replaces the classes of some images, and forgets the teacher's probabilities for all.
+  mutating func overruleTeacher(with classes: [Digest: [Int]]) {
+    for (index, example) in examples.enumerated() {
+      examples[index].classes = classes[example.image] ?? example.classes
+      examples[index].probabilities = []
+    }
   }
 
   mutating func remove(_ images: Set<Digest>) {

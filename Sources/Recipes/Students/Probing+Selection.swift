@@ -24,33 +24,43 @@ extension Probing {
     let candidates = unused.filter { features.isReadable($0.digest) }
     if candidates.isEmpty { return [] }
 
-    // The depth is only chosen for the final classifier.
-    let extractor = try features.extractor(encoder)
-    let probe = try bestAtFullDepth(of: encoder).probe
-    let doubts = try uncertainties(of: probe, about: candidates, extractor)
+    // Outdated answers can be trusted only once the new classes have examples.
+    let newClasses = iteration == 1 ? outdated?.newestClasses : nil
+    if newClasses == nil { try await keepOutdatedAnswers(with: encoder) }
 
-    let noiseOfAnyHead = 1 - probe.noise.reduce(1) { $0 * (1 - $1) }
+    // The depth is only chosen for the final classifier.
+    let choice = try bestAtFullDepth(of: encoder)
+    let noise = choice.probe.noise
+    let doubts = try predict(candidates, with: choice) { Uncertainty($0, noise: noise) }
+
+    let noiseOfAnyHead = 1 - noise.reduce(1) { $0 * (1 - $1) }
     let count = try batchSize(
       StudentUncertainty(
         errors: doubts.map(\.error), noise: noiseOfAnyHead, examples: examples.count))
     if count == 0 { return [] }
-    return try pick(count, of: candidates, doubts: doubts, extractor)
+    if let newClasses {
+      return try likelyExamples(of: newClasses, count: count, among: candidates, choice)
+    }
+    return try pick(count, of: candidates, doubts: doubts, features.extractor(encoder))
   }
 
-  private func uncertainties(
-    of probe: LinearProbe, about candidates: [TaskSplit.Item], _ extractor: FeatureExtractor
-  ) throws -> [Uncertainty] {
-    let linear = fitHeads(probe, on: try extractor.features(of: examples))
-    var doubts: [Uncertainty] = []
-    for start in stride(from: 0, to: candidates.count, by: Self.chunkSize) {
+  /// Fits heads on the examples, and applies them to images whose features have been computed.
+  ///
+  /// - Parameter summarize: receives an image's logprobs, (heads, classes).
+  func predict<Summary>(
+    _ images: [TaskSplit.Item], with choice: EncoderChoice, summarize: ([[Double]]) -> Summary
+  ) throws -> [Summary] {
+    let extractor = try features.extractor(choice.trial.encoder)
+    let linear = fitHeads(choice.probe, on: try extractor.features(of: examples))
+    var summaries: [Summary] = []
+    for start in stride(from: 0, to: images.count, by: Self.chunkSize) {
       try Task.checkCancellation()
-      let images = candidates[start...].prefix(Self.chunkSize).map(\.digest)
-      doubts += try extractor.features(of: images).map { vector in
-        let logprobs = linear.logprobs(Array(vector.values[probe.columns]), on: compute)
-        return Uncertainty(logprobs, noise: probe.noise)
+      let chunk = images[start...].prefix(Self.chunkSize).map(\.digest)
+      summaries += try extractor.features(of: chunk).map { vector in
+        summarize(linear.logprobs(Array(vector.values[choice.probe.columns]), on: compute))
       }
     }
-    return doubts
+    return summaries
   }
 
   /// Applies the run's selection rule. The images with the smallest margins often resemble each

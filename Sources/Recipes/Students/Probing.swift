@@ -24,6 +24,7 @@ import Logging
 ///
 /// `Probing+Search.swift` compares encoders and depths, `Probing+Selection.swift` selects the
 /// teacher's next images, and `Probing+Exits.swift` lets easy images skip layers.
+/// `Probing+SecondOpinion.swift` and `Probing+AddedClasses.swift` decide which answers to trust.
 final class Probing {
   let iteration: Int
   let heads: ClassHeads
@@ -31,8 +32,12 @@ final class Probing {
   let features: FeatureStore
   let classNames: ClassNameEmbedder
   let compute: Compute
-  /// Only `computeFeatures` changes them, by removing those whose image is unreadable.
-  private(set) var examples: ProbeExamples
+  /// Unreadable images are removed, `keptAnswers` are added, and the names may overrule answers.
+  var examples: ProbeExamples
+  /// Nil unless classes were added to the task of an earlier run.
+  let outdated: OutdatedAnswers?
+  /// The outdated answers among the examples; nil until they have been chosen.
+  var keptAnswers: [String]?
   /// Selecting images and fitting the classifier may both need the search, which is slow.
   private var latestSearch: EncoderChoice?
   /// The fraction of the examples that earlier heads have selected for their small margins.
@@ -52,6 +57,8 @@ final class Probing {
     features = FeatureStore(encoders, reusesStoredExtractors: iteration > 1, task, run)
     compute = try Compute(threads: defaultThreads())
     examples = ProbeExamples(answered, heads: heads, seed: task.settings.method.seed)
+    outdated = try OutdatedAnswers(
+      of: task.inputs.models.teacher, task.settings, task.store, priorImages: task.plan.priorImages)
     let selectsByMargin = task.settings.method.selection == .margin
     let selected = answered.count { selectsByMargin && $0.image.iteration > 1 }
     selectedShare = Double(selected) / Double(max(1, answered.count))
@@ -63,7 +70,13 @@ final class Probing {
   ///
   /// - Parameter encoder: the index of an encoder that is already chosen; nil searches for one.
   func fitClassifier(keeping encoder: Int?) async throws -> FittedClassifier {
-    let choice = try await chooseEncoderAndDepth(keeping: encoder)
+    var opinion = try decidedOpinion()
+    let choice =
+      if let following = try await followNames(&opinion) {
+        following
+      } else {
+        try await chooseEncoderAndDepth(keeping: encoder)
+      }
     let extractor = try features.extractor(choice.trial.encoder)
     let exampleFeatures = try extractor.features(of: examples)
     var student = ProbedStudent(
@@ -76,9 +89,14 @@ final class Probing {
 
     let model = try publish(student, from: extractor)
     try answerValidationSet(as: model, with: student, from: extractor)
-    let outcome = try ProbingOutcome(of: choice, student, model: model, gap: gap, features)
+    var outcome = try ProbingOutcome(of: choice, student, model: model, gap: gap, features)
+    outcome.keptAnswers = keptAnswers
+    let found = opinion == nil ? try findDisputes() : nil
+    outcome.secondOpinion = opinion ?? found?.opinion
+    outcome.disputes = found?.disputes
     try task.store.setValue(ProbingOutcome.fact(iteration: iteration), outcome)
     logStudent(outcome.report)
+    warnOfNewClassesWithoutExamples()
 
     let dataset = try task.store.blobs.put(encode(examples.fineTuningSamples))
     return FittedClassifier(model: model, dataset: dataset, samples: examples.count)
@@ -112,6 +130,7 @@ final class Probing {
   private func chooseEncoderAndDepth(keeping encoder: Int?) async throws -> EncoderChoice {
     if let encoder {
       try await computeFeatures(of: examples.images + task.validation.images, with: encoder)
+      try await keepOutdatedAnswers(with: encoder)
       // A certificate pays for each error with requests, so labeling trades no accuracy for depth.
       return try task.settings.isLabeling ? bestAtFullDepth(of: encoder) : searchDepths(of: encoder)
     }
@@ -209,12 +228,9 @@ final class Probing {
   /// Whether heads that are sure of an answer's classes give that answer. Some documents of a
   /// schema are no combination of classes, such as an array that repeats a value.
   private func canExpress(_ answer: String) -> Bool {
-    guard let classes = heads.classes(of: answer) else { return false }
-    // This is a probability of about 0.01 %.
-    let negligibleLogprob: Float = -9
-    let logprobs = zip(heads.sizes, classes).map { size, correct in
-      (0..<size).map { $0 == correct ? 0 : negligibleLogprob }
+    guard let expressed = heads.classes(of: answer).flatMap(heads.answer(withClasses:)) else {
+      return false
     }
-    return task.definition.agree(heads.answer(logprobs).text, answer)
+    return task.definition.agree(expressed, answer)
   }
 }

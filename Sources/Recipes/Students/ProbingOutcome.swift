@@ -43,6 +43,11 @@ struct ProbingOutcome: Codable {
   var costs: FeatureCosts
   /// Nil unless cross-validation has found one.
   var gap: AgreementGap?
+  /// See `Probing.keptAnswers`.
+  var keptAnswers: [String]?
+  var secondOpinion: SecondOpinion?
+  /// Nil unless they still need a review.
+  var disputes: [NameDispute]?
 
   static func fact(iteration: Int) -> String { "probing_\(iteration)" }
 

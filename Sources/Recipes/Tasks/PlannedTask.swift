@@ -47,6 +47,7 @@ struct PlannedTask: Sendable {
     let teacherPrompt = options.teacherPrompt(in: settings)
     let untrainedPrompt = kind.prompt(isTrained: false)
     let trainedPrompt = kind.prompt(isTrained: true)
+    let isHuman = settings.hasHumanTeacher
     return ValidationSet(
       count: images.count, studentSubjects: [.student],
       request: { item, subject, model, iteration in
@@ -55,7 +56,7 @@ struct PlannedTask: Sendable {
         return prompt.request(about: images[item], to: model)
       },
       score: { [validation] replies, subject, iteration, teacher in
-        if subject == .teacher { return try validation.score(teacher: teacher) }
+        if subject == .teacher { return try validation.score(teacher: teacher, isHuman: isHuman) }
         let answers = validation.answers(in: replies, isZeroShot: iteration == 0)
         return validation.score(student: answers, teacher: teacher)
       },
@@ -148,6 +149,7 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
     }
     try await inputs.begin(showing: plan.split.training.first?.digest)
     try run.store.setFact(RunStore.taskPromptFact, options.definition.prompt)
+    try run.store.setValue(OutdatedAnswers.presentTaskFact, options.definition)
     try run.store.fixInputs([.trainingImages(plan.split.training.numbered(after: 0, iteration: 1))])
   }
 

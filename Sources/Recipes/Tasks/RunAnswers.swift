@@ -44,6 +44,9 @@ package struct RunAnswers: Sendable {
   /// trained on. A review draws none of them: of an earlier sample, the disagreements have become
   /// labels, so only the agreements would be left.
   package var seenBefore: [Image]?
+  /// Random training images on which the class names contradict the teacher. Their `student` is the
+  /// answer of the names.
+  package var disputes: [Image] = []
 
   package var all: [Image] { validation + evaluated + training }
 
@@ -83,6 +86,15 @@ package struct RunAnswers: Sendable {
       }
     }
     answers.evaluated += (plan.unusedLabels ?? []).map { Image($0, teacher: nil, wasAsked: false) }
+
+    struct Probed: Decodable { var disputes: [NameDispute]? }
+    let probed: Probed? = try store.value(ProbingOutcome.fact(iteration: source.saved))
+    for dispute in (probed?.disputes ?? []).prefix(SecondOpinion.decisionsMax) {
+      guard var image = training.first(where: { $0.digest == dispute.image }), image.teacher != nil
+      else { continue }
+      image.student = dispute.alternative
+      answers.disputes.append(image)
+    }
     return answers
   }
 

@@ -42,8 +42,9 @@ extension TaskResults {
         .map { String(format: "%.1f", 100 * $0) }
       return "| \(title) | \(percents[0]) % | \(percents[1])–\(percents[2]) | \(share.total) |"
     }
+    let measure = settings.hasHumanTeacher ? "Accuracy" : "Agreement with the teacher"
     var rows = [
-      row("Agreement with the teacher", verdict.agreement.student),
+      row(measure, verdict.agreement.student),
       row("The same, before fine-tuning", verdict.agreement.untrained),
       row("The same, of the majority answer", verdict.agreement.majority),
     ]
@@ -148,7 +149,7 @@ extension Verdict {
     let more = moreImages.map {
       "About \($0) more \(restsOnLabels ? "labels" : "validation images") would decide."
     }
-    let bar = target.map { String(format: "The target is %g %% agreement.", 100 * $0) }
+    let bar = target.map { String(format: "The target is %g %% \(measure).", 100 * $0) }
     let sentences = restsOnReview ? doubts : reservations + [more].compactMap(\.self)
     let all = [bar].compactMap(\.self) + reviewSentences + sentences + cautions
     return Self.modelCardLineStart + "\(outcome.rawValue)**."

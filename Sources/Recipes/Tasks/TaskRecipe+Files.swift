@@ -34,6 +34,10 @@ extension TaskRecipe {
     plan.seenBefore = (plan.seenBefore ?? []) + reviewed
     plan.teacherSpeed = report?.verdict?.teacher
     try store.setLargeValue(TaskPlan.previousFact, plan)
+    try OutdatedAnswers.inherit(from: other, for: task.definition, into: store)
+    if let opinion = report?.verdict?.secondOpinion {
+      try store.setValue(RunStore.earlierOpinionFact, opinion)
+    }
 
     struct Costs: Decodable { var costs: FeatureCosts }
     let probed: Costs? = try other.value(

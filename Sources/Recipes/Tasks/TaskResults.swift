@@ -49,19 +49,26 @@ struct TaskResults {
     let split = try store.split(of: plan, upTo: answers.savedIteration)
     let nearNeighbors = AgreementGap(definition, evaluated, neighbored: Set(plan.neighbored ?? []))
     var verdict = Verdict(
-      definition, evaluated, training: trainingAnswers, hasBaseline: student.baseline != nil,
+      definition, evaluated, training: trainingAnswers + student.keptAnswers,
+      hasBaseline: student.baseline != nil,
       students: comparedStudents, leaks: plan.leaks ?? [],
       gaps: [student.gap, nearNeighbors].compactMap(\.self), target: task.options.target)
     verdict.classifier = student.classifier
     verdict.unusedImages = split.unused
+    let reviewedOpinion: SecondOpinion? = try store.value(RunStore.reviewedOpinionFact)
+    verdict.setSecondOpinion(reviewedOpinion ?? student.secondOpinion)
     verdict.setReview(try store.value(RunStore.reviewFact))
     verdict.input = try store.value(inputTrialFact)
     verdict.notes = try notes(on: split)
 
-    let teacherSpeed = try teacherSpeed(in: report)
     let studentSpeed = studentSpeed(in: report)
-    verdict.teacher = teacherSpeed
     verdict.student = studentSpeed
+    if settings.hasHumanTeacher {
+      verdict.hasHumanTeacher = true
+      return verdict
+    }
+    let teacherSpeed = try teacherSpeed(in: report)
+    verdict.teacher = teacherSpeed
     verdict.breakEvenImages = breakEvenImages(teacher: teacherSpeed, student: studentSpeed, report)
     return verdict
   }
@@ -73,10 +80,16 @@ struct TaskResults {
         "The student has chosen difficult training images, so its cross-validated agreement is low."
       )
     }
+    if !student.keptAnswers.isEmpty {
+      notes.append(
+        "\(student.keptAnswers.count) training answers are from before classes were added.")
+    }
     let unansweredTraining = split.training.count - trainingAnswers.count
     let unanswered = unansweredTraining + evaluated.count { $0.teacher == nil }
     if unanswered > 0 {
-      notes.append("The teacher refused or gave no valid answer about \(unanswered) images.")
+      let failure =
+        settings.hasHumanTeacher ? "could not tell on" : "refused or gave no valid answer about"
+      notes.append("The teacher \(failure) \(unanswered) images.")
     }
     let retracted = try store.resultsRetractedAfterTraining(of: .imageAnswers)
     if retracted > 0 {

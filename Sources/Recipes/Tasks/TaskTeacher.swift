@@ -38,7 +38,8 @@ struct TaskTeacher {
   private func checkReplies(about images: [TrainingImage]) async throws {
     let stored = try run.store.results(of: .imageAnswers)
     let replies = images.filter { $0.label == nil }.map { stored[$0.number] }
-    let warning = try TaskValidation.check(replies, to: task.definition, about: "first")
+    let warning = try TaskValidation.check(
+      replies, to: task.definition, about: "first", isHuman: task.settings.hasHumanTeacher)
     if let warning { await run.show(.warning(warning)) }
   }
 
@@ -107,7 +108,7 @@ final class TrainingSet {
       skips.total += 1
       if let example = TaskExample(image, reply: reply, to: task.definition, prior: prior) {
         valid.append(example)
-      } else {
+      } else if !task.settings.hasHumanTeacher {
         let text = String(reply.text.prefix(100)).debugDescription
         skips.skipped.add(
           file: AnswerFiltering.source, topic: "not a valid answer",

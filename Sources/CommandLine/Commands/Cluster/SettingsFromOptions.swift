@@ -6,7 +6,11 @@ public import ComdTasks
 
 /// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
-  @Option(help: "The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL.")
+  @Option(
+    help: """
+      The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL. With `human`, \
+      you choose the classes yourself, in the browser.
+      """)
   var teacher: String?
   @OptionGroup var endpoint: EndpointOptions
   @Option(
@@ -120,7 +124,9 @@ struct SettingsFromOptions: ParsableArguments {
         "--describe takes each class once, with a text: 'PET=a plastic bottle'.")
     }
     try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
-    if let teacher, !Teacher(teacher).isEndpoint { try requireModel("--teacher", teacher) }
+    if let teacher, !Teacher(teacher).isEndpoint, !Teacher(teacher).isHuman {
+      try requireModel("--teacher", teacher)
+    }
     if let student, student != ClassifierSettings.automatic {
       try requireModel("--student", ClassifierSettings.Encoder(student).model)
     }

@@ -19,10 +19,15 @@ struct Label: AsyncParsableCommand {
       target: stored answers are reused. At a limit, the file is complete all the same, and the \
       summary says which agreement is certified. See docs/labeling.md.
 
+      To add a class later, pass it in --choices, with a new --dir and --results-from the earlier \
+      run. The student is trained on the earlier answers where the new class is implausible.
+
       Example:
         comd label --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal \\
           --out answers.jsonl --agreement 0.95
+        comd label --teacher human --images photos --prompt "Is it damaged?" \\
+          --choices intact,damaged --out answers.csv
         comd label … --out a.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
       """)
 

@@ -18,6 +18,9 @@ struct ReviewCommand: AsyncParsableCommand {
       The sample begins with the validation set. With --teacher, more images are drawn as needed, \
       while the page is open. They count toward the run's budget.
 
+      If the teacher often disagrees with the class names, up to 30 of those images come first. \
+      They decide whom the next student follows.
+
       Example:
         comd review runs/first
         comd review runs/first --teacher http://gpu-box:8000/v1
@@ -46,10 +49,11 @@ struct ReviewCommand: AsyncParsableCommand {
   func run() async throws {
     let session = try ReviewSession(run: folder, terminal)
     defer { session.close() }
-    let server = try StatusServer(listen, runFolder: folder, source: RunSource(runFolder: folder)) {
-      do { return try await session.answer($0, body: $1) } catch ComdError.invalidInput(let reason)
-      {
-        throw StatusServer.BadRequest(reason)
+    let serve = { @Sendable [listen, folder] in
+      try await serveReview(.disagreements, at: listen, runFolder: folder) {
+        try await session.answer($0, body: $1)
+      } onListening: {
+        printFact($0)
       }
     }
     let teacher = teacher.map { endpoint.teacher($0, "--teacher") }
@@ -57,9 +61,7 @@ struct ReviewCommand: AsyncParsableCommand {
     log("Open this address in a browser. Decisions are saved at once; Ctrl-C ends the review.")
     do {
       try await untilStopped {
-        try await race(
-          { try await server.run { printFact($0.replacing("/#", with: "/review#")) } },
-          { try await session.work(teacher: teacher, limit: limit) })
+        try await race(serve, { try await session.work(teacher: teacher, limit: limit) })
       }
     } catch is CancellationError {}
     try await session.publish()

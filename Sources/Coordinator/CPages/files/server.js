@@ -37,18 +37,23 @@ export async function ask(path) {
   return JSON.parse(text, (_, value) => value ?? undefined)
 }
 
-/** Loads an image into an element, or shows a message on failure. */
-export async function loadImage(element, digest, alt, folder = "/picture") {
+/** Fetches and decodes an image. Returns its element, or a message on failure. */
+export async function fetchImage(path, alt) {
   try {
-    const answer = await request(`${folder}/${digest}`, { cache: "default" })
+    const answer = await request(path, { cache: "default" })
     if (!answer.ok) throw new Error(answer.status)
     const image = Object.assign(new Image(), { alt, src: URL.createObjectURL(await answer.blob()) })
     await image.decode()
-    element.append(image)
     URL.revokeObjectURL(image.src)
+    return image
   } catch {
-    element.append("Image unavailable.")
+    return "Image unavailable."
   }
+}
+
+/** Loads an image into an element, or shows a message on failure. */
+export async function loadImage(element, digest, alt, folder = "/picture") {
+  element.append(await fetchImage(`${folder}/${digest}`, alt))
 }
 
 /** Sends a command to the coordinator. Returns an error message, or null on success. */

@@ -37,7 +37,10 @@ struct TrainingSampler {
   ///   - requests: those that the evaluated images have left. The number may be negative.
   ///   - probablyFree: images that probably cost no request. All of them are read.
   ///   - others: the images that are read, in this order, until there are enough.
-  func draw(requests: Int, probablyFree: [String], others: [String]) throws -> Draw {
+  ///   - isAskedLast: the images that the first iteration takes only if there are no others.
+  func draw(
+    requests: Int, probablyFree: [String], others: [String], isAskedLast: (Digest) throws -> Bool
+  ) throws -> Draw {
     var affordable = max(0, requests)
     var shares = RequestShares(affordable, given: .max, method: request.method)
     if let candidateCount = request.candidateCount {
@@ -57,7 +60,9 @@ struct TrainingSampler {
     if picked.needingRequest.count <= affordable {
       return Draw(firstIteration: picked.all, requests: picked.needingRequest.count)
     }
-    let candidates = Array(picked.needingRequest.dropFirst(shares.first))
+    let parts = try Dictionary(grouping: picked.needingRequest) { try isAskedLast($0.digest) }
+    let inOrder = parts[false, default: []] + parts[true, default: []]
+    let candidates = Array(inOrder.dropFirst(shares.first))
     let postponed = Set(candidates)
     return Draw(
       firstIteration: picked.all.filter { !postponed.contains($0) }, candidates: candidates,

@@ -25,12 +25,14 @@ struct TaskHistory {
   let previewed: Set<String>
 
   private let answers: StoredAnswers
+  private let outdated: OutdatedAnswers?
   /// The images that the previous run has asked about.
   private let previouslyAsked: Set<Digest>
 
   init(_ task: TaskSettings, _ preparation: Preparation) throws {
     let answers = try StoredAnswers(task, preparation)
     self.answers = answers
+    outdated = try OutdatedAnswers(of: answers.teacher, preparation.settings, preparation.store)
 
     previous = try preparation.store.previousTaskPlan()
     let asked = previous.map { plan in
@@ -68,6 +70,16 @@ struct TaskHistory {
     try previouslyAsked.contains(image) && answers.has(image)
   }
 
+  func hasOutdatedAnswer(about image: Digest) throws -> Bool {
+    try outdated?.answer(about: image) != nil
+  }
+
+  /// Whether there is a previous run, and none of its answers is of any use to this one.
+  func losesAllAnswers() throws -> Bool {
+    if previouslyAsked.isEmpty { return false }
+    return try !previouslyAsked.contains { try answers.has($0) || hasOutdatedAnswer(about: $0) }
+  }
+
   /// The speed that the previous run has measured, if it had the same teacher and prompt.
   func teacherSpeed() throws -> Verdict.Speed? {
     try previouslyAsked.contains(where: answers.has) ? previous?.teacherSpeed : nil
@@ -97,7 +109,7 @@ private func splitsOfStudent(in settings: RunSettings) throws -> [TaskSplit]? {
 
 /// The ledger's answers of this run's teacher to this run's prompt.
 private struct StoredAnswers {
-  private let teacher: Digest
+  let teacher: Digest
   private let prompt: TaskPrompt
   private let ledger: Ledger
 

@@ -84,11 +84,20 @@ final class TaskPlanner {
     // Draw it.
     preparation.progress.begin("reading images", unit: "images")
     defer { preparation.progress.end() }
-    let drawn = try drawSplit(request, read: folder.readContents, isAnswered: history.isInherited)
+    let drawn = try drawSplit(
+      request, read: folder.readContents, isAnswered: history.isInherited,
+      hasOutdatedAnswer: history.hasOutdatedAnswer)
     let plan = try plan(from: drawn, of: folder, allowance, after: history)
 
     // Tell the user what it means, and refuse a plan that cannot work.
     try reportLostImages(of: drawn, limit: allowance.imageRequests, after: history)
+    if try history.losesAllAnswers() {
+      log.warning(
+        """
+        the earlier run's answers are not used, because the teacher, the prompt or the classes \
+        differ. Only `comd label` keeps answers after such a change, and only if it adds classes
+        """)
+    }
     if allowance.priorRequests > 0 {
       let condition = settings.endpoints[.teacher] == nil ? "" : ", if it gives logprobs"
       log.notice(
@@ -106,7 +115,8 @@ final class TaskPlanner {
 
   /// Stores the prior images, and takes their requests and those of wasted previews off the limit.
   private func divideLimit(after history: TaskHistory) throws -> Allowance {
-    let priorCount = task.calibrates && task.definition.choices != nil ? priorImageCount : 0
+    let calibrates = task.calibrates && task.definition.choices != nil && !settings.hasHumanTeacher
+    let priorCount = calibrates ? priorImageCount : 0
     let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
     let priorRequests = try priorImages.count { try !history.isInherited($0) }
 

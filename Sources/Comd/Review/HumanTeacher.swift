@@ -1,0 +1,190 @@
+import ComdBlobStore
+import ComdCoordinatorRuntime
+package import ComdDomain
+import ComdExecutors
+import ComdFormats
+import ComdSchemas
+import ComdTasks
+package import Foundation
+
+/// `--teacher human`: a backend whose requests a person answers in the browser.
+///
+/// A ledger never changes an answer, so undo has to happen before the run gets it. The backend
+/// therefore holds back the latest answers until the page submits them, which it does when no
+/// question is left. They are saved at once, so a restart loses none.
+package actor HumanTeacher: Backend {
+  private let executor = ThreadExecutor(label: "human teacher")
+  package nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  /// What the page shows. It has no file name, which might give the answer away.
+  struct Page: Codable {
+    struct Field: Codable {
+      var name: String
+      var classes: [String]
+    }
+
+    var prompt: String
+    var fields: [Field]
+    /// The digests of the next images, so that the page can load them ahead.
+    var questions: [String]
+    var answered: Int
+    var undoable: Int
+    /// The answer that undo would take back; empty for "can't tell".
+    var lastAnswer: String?
+    var isFinished: Bool
+  }
+
+  private struct Decision: Decodable {
+    /// The image's digest.
+    var id: String
+    /// One for each field; nil if the person cannot tell.
+    var classes: [Int]?
+    var cannotTell: Bool?
+  }
+
+  private struct Question {
+    /// The address of its request.
+    let address: Digest
+    let image: Digest
+    /// The image as the models read it, in a format that browsers show.
+    let display: Data
+    let reply: CheckedContinuation<Reply, any Error>
+  }
+
+  static let undoableMax = 20
+  private static let preloadedImages = 4
+
+  package nonisolated let capacity = 64
+  private let prompt: String
+  private let heads: ClassHeads
+  private let pixelMapping: PixelMapping
+  private var recent: RecentAnswers
+  private var open: [Question] = []
+  /// The answers that the run has not got yet, the oldest first.
+  private var held: [(question: Question, answer: String)] = []
+  private var isFinished = false
+
+  /// - Precondition: the task's answers are classes.
+  /// - Throws: `ComdError.failed` if the saved answers are damaged.
+  init(_ task: ImageTask, pixelMapping: PixelMapping, runFolder: String) throws {
+    guard let heads = task.heads else { preconditionFailure("a person chooses among classes") }
+    prompt = task.prompt
+    self.heads = heads
+    self.pixelMapping = pixelMapping
+    recent = try RecentAnswers(runFolder: runFolder)
+  }
+
+  // MARK: The run's requests
+
+  /// Waits for the person. "Can't tell" is an empty reply, which counts like a model's refusal.
+  ///
+  /// - Precondition: the request has one image, and no equal request is waiting.
+  package nonisolated func answer(_ request: GenerationRequest, images: [InputImage]) async throws
+    -> Reply
+  {
+    let image = images[0]
+    let display: Data
+    do {
+      display = try image.forReview(pixelMapping)
+    } catch {
+      return Reply(.failure(.imageUnreadable(image.digest, "\(error)")))
+    }
+    let address = Digest(of: request)
+    return try await withTaskCancellationHandler {
+      try await ask(address, about: image.digest, showing: display)
+    } onCancel: {
+      Task { await self.withdraw(address) }
+    }
+  }
+
+  private func ask(_ address: Digest, about image: Digest, showing display: Data) async throws
+    -> Reply
+  {
+    if let saved = recent.answer(at: address) { return Reply(humanAnswer: saved) }
+    try Task.checkCancellation()
+    return try await withCheckedThrowingContinuation { reply in
+      open.append(Question(address: address, image: image, display: display, reply: reply))
+    }
+  }
+
+  private func withdraw(_ address: Digest) {
+    if let index = open.firstIndex(where: { $0.address == address }) {
+      open.remove(at: index).reply.resume(throwing: CancellationError())
+    } else if let index = held.firstIndex(where: { $0.question.address == address }) {
+      release(at: index)
+    }
+  }
+
+  private func release(at index: Int) {
+    let (question, answer) = held.remove(at: index)
+    question.reply.resume(returning: Reply(humanAnswer: answer))
+  }
+
+  /// Tells the page that no more questions will come.
+  package func finish() { isFinished = true }
+
+  // MARK: The page's requests
+
+  /// - Parameter route: `state` or `image/DIGEST`; with a body, `decide`, `undo` or `submit`.
+  /// - Returns: a `Page` as JSON, or an image; nil for another route.
+  /// - Throws: `invalidInput` with a message for the person.
+  package func respond(to route: String, body: Data?) throws -> Data? {
+    switch (route, body) {
+    case ("state", nil): break
+    case ("decide", let body?): try decide(body)
+    case ("undo", _?): try undo()
+    case ("submit", _?): while open.isEmpty, !held.isEmpty { release(at: 0) }
+    case (_, nil): return open.first { route == "image/" + $0.image.hex }?.display
+    default: return nil
+    }
+    return try JSONEncoder().encode(page)
+  }
+
+  var page: Page {
+    Page(
+      prompt: prompt, fields: heads.heads.map { Page.Field(name: $0.name, classes: $0.labels) },
+      questions: open.prefix(Self.preloadedImages).map(\.image.hex), answered: recent.total,
+      undoable: held.count, lastAnswer: held.last?.answer, isFinished: isFinished)
+  }
+
+  private func decide(_ body: Data) throws {
+    guard let decision = try? JSONDecoder().decode(Decision.self, from: body),
+      (decision.classes == nil) == (decision.cannotTell == true)
+    else { throw ComdError.invalidInput("expected `id`, and either `classes` or `cannotTell`") }
+    var answer = ""
+    if let classes = decision.classes {
+      guard let text = heads.answer(withClasses: classes) else {
+        throw ComdError.invalidInput("The task does not allow that answer.")
+      }
+      answer = text
+    }
+    // Otherwise another tab has answered it.
+    guard let index = open.firstIndex(where: { $0.image.hex == decision.id }) else { return }
+    try recent.add(answer, at: open[index].address)
+    held.append((open.remove(at: index), answer))
+    if held.count > Self.undoableMax { release(at: 0) }
+  }
+
+  private func undo() throws {
+    guard let last = held.last else {
+      throw ComdError.invalidInput("There is nothing to undo: the student has all your answers.")
+    }
+    try recent.remove(at: last.question.address)
+    open.insert(held.removeLast().question, at: 0)
+  }
+}
+
+extension Reply {
+  fileprivate init(humanAnswer text: String) {
+    self.init(.success(GenerationResult(text: text, tokens: [], stop: .stopToken, promptTokens: 0)))
+  }
+}
+
+extension InputImage {
+  /// The image as a JPEG or PNG file that fills a screen.
+  func forReview(_ mapping: PixelMapping) throws -> Data {
+    try Data(thumbnail(read(), name: name, mapping: mapping, edge: 1_280))
+  }
+}
