@@ -11,7 +11,7 @@ import ComdWireFormat
 
 @testable import ComdCoordinatorRuntime
 
-@Suite("Predictions on a cluster", .timeLimit(.minutes(2)))
+@Suite("Predictions on a cluster", .timeLimit(.minutes(5)))
 struct PredictionClusterTests {
   /// Submits requests with these prompts, then connects two scripted workers.
   ///

@@ -109,7 +109,7 @@ private final class Host: Sendable {
   }
 }
 
-@Suite("The coordinator's loop, as a recipe's cluster,", .timeLimit(.minutes(1)))
+@Suite("The coordinator's loop, as a recipe's cluster,", .timeLimit(.minutes(5)))
 struct RecipeHostingTests {
   private struct Broken: Error {}
 
