@@ -2,7 +2,7 @@
 """The requests, accuracy and speed of the default classifier, with human labels as the teacher.
 
 usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--wrong FRACTION]
-       fewer_answers.py TASK_FOLDER features|speed --against STUDENT...
+       fewer_answers.py TASK_FOLDER features|depths|speed --against STUDENT... [--unseen N]
        fewer_answers.py TASK_FOLDER add --new CLASS --formerly CLASS
        fewer_answers.py
 
@@ -11,8 +11,14 @@ usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--w
             is that of the second call.
   run       `comd run` on train/, and its student's accuracy on test/.
   features  Stores the features of test/ for some encoders, which makes later `run`s faster.
-  speed     `comd predict` with the student of the last `run`, in turns with other students on the
-            same answers, such as MODEL:PIXELS:LAYERS.
+  depths    The accuracy of other students, such as MODEL:PIXELS:LAYERS, on the answers of the
+            last `run`.
+  speed     The speed of the last `run`'s student and of other students, in turns, from JPEG files
+            to answers. The last one also runs in ONNX Runtime in int8, which has to be installed.
+            Each turn takes another part of test/, and includes loading the model.
+
+--unseen N moves the last training images to test/ until that has N. --arm names the results, for
+example those of another --comd.
 
 A task's folder has train/, test/, their labels in train.jsonl and test.jsonl, and task.json. Runs
 share the features of the images in --work, but no answers. Each result is appended to
@@ -21,13 +27,16 @@ fewer_answers.jsonl. Without arguments, it prints the medians of that file.
 
 import argparse
 import collections
+import functools
 import json
+import os
 import pathlib
 import random
 import resource
 import shutil
 import statistics
 import subprocess
+import sys
 import time
 
 import stored_teacher
@@ -49,12 +58,38 @@ def credit(answer, label):
     return answer == label
 
 
+def link_images(folder, source, rows):
+    """Fills a new folder with links to images, and returns their rows with the new paths."""
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    linked = []
+    for row in rows:
+        name = row["image"].replace("/", "-")
+        (folder / name).symlink_to(source / row["image"])
+        linked.append(row | {"image": f"{folder.name}/{name}"})
+    return linked
+
+
+def enlarge_test_set(task, size, folder):
+    """Makes a copy of a task in which the last training images fill up the test set."""
+    train, test = (read_lines(task / f"{part}.jsonl") for part in ("train", "test"))
+    kept = len(train) - max(0, size - len(test))
+    for part, rows in (("train", train[:kept]), ("test", test + train[kept:])):
+        lines = [json.dumps(row) + "\n" for row in link_images(folder / part, task, rows)]
+        (folder / f"{part}.jsonl").write_text("".join(lines))
+    shutil.copyfile(task / "task.json", folder / "task.json")
+    return folder
+
+
 class Experiment:
     def __init__(self, options):
         self.options = options
         self.data = options.task.resolve()
-        self.work = options.work / self.data.name
+        self.name = self.data.name
+        self.work = options.work.resolve() / self.name
         self.work.mkdir(parents=True, exist_ok=True)
+        if options.unseen:
+            self.data = enlarge_test_set(self.data, options.unseen, self.work / "task")
         # The answers that take the place of the classes that are left out.
         self.substitutes = {}
 
@@ -116,14 +151,18 @@ class Experiment:
         credits = [credit(x["answer"], labels[f"{part}/{x['image']}"]) for x in read_lines(out)]
         return round(100 * statistics.mean(credits), 2)
 
-    def predict(self, student):
+    def predict(self, student, images=None):
+        """The accuracy on test/, or on a folder with some of its files."""
         out = self.fresh("predictions") / "answers.jsonl"
-        self.comd("predict", student, self.data / "test", "--out", out)
+        self.comd("predict", student, images or self.data / "test", "--out", out)
         return self.accuracy(out, "test")
 
     def features(self):
+        # With one iteration and no effective limit, a run encodes every image.
+        everything = ["--max-teacher-requests", 100_000, "--iterations", 1]
         for encoder in self.options.against:
-            self.train("run", self.fresh("other"), 1, "--student", encoder, part="test")
+            options = ["--student", encoder, *everything]
+            self.train("run", self.fresh("other"), 1, *options, part="test")
         return []
 
     def label_once(self, name, seed, earlier=None):
@@ -151,23 +190,57 @@ class Experiment:
         for seed in self.options.seeds:
             run = self.fresh("run")
             result = self.train("run", run, seed, "--max-teacher-requests", limit)
-            yield result | {"limit": limit, "accuracy": self.predict(run / "student")}
+            result |= {"limit": limit, "accuracy": self.predict(run / "student")}
+            yield result | ({"images": self.options.unseen} if self.options.unseen else {})
+
+    def other_student(self, name):
+        other = self.fresh("other")
+        self.comd("run", "--results-from", self.work / "run", "--dir", other, "--student", name)
+        return other / "student"
+
+    def depths(self):
+        images = len(read_lines(self.data / "test.jsonl"))
+        for name in self.options.against:
+            yield {"arm": name, "images": images, "accuracy": self.predict(self.other_student(name))}
+
+    def onnx_runtime(self, student):
+        """A function from a folder to the accuracy of a student's export, for a task of choices."""
+        sys.path.append(str(TOP / "Benchmarks/peers"))
+        import int8_classifier as peers
+
+        path = self.fresh("export") / "student.onnx"
+        self.comd("export", student, "--out", path)
+        export = peers.Export(path)
+        predict = peers.peer(export, peers.onnx_runtime(export, "int8"), os.cpu_count())
+        labels = {row["image"]: row["answer"] for row in read_lines(self.data / "test.jsonl")}
+
+        def accuracy(folder):
+            expected = [[labels[f"test/{file.name}"]] for file in sorted(folder.iterdir())]
+            return round(100 * statistics.mean(map(credit, predict(folder), expected)), 2)
+
+        return accuracy
 
     def speed(self):
         # Outside its run's folder, a student has no stored features.
         copies = self.fresh("students")
-        students = {"default": shutil.copytree(self.work / "run/student", copies / "default")}
+        student = shutil.copytree(self.work / "run/student", copies / "default")
+        engines = {"default": functools.partial(self.predict, student)}
         for number, name in enumerate(self.options.against):
-            other = self.fresh("other")
-            self.comd("run", "--results-from", self.work / "run", "--dir", other, "--student", name)
-            students[name] = shutil.copytree(other / "student", copies / str(number))
-        images = len(read_lines(self.data / "test.jsonl"))
-        for _ in range(self.options.turns):
-            for name, student in students.items():
+            student = shutil.copytree(self.other_student(name), copies / str(number))
+            engines[name] = functools.partial(self.predict, student)
+        engines[f"{list(engines)[-1]} in ONNX Runtime"] = self.onnx_runtime(student)
+
+        files = sorted((self.data / "test").iterdir())
+        for turn in range(self.options.turns):
+            folder = self.fresh("turn")
+            part = files[turn :: self.options.turns]
+            for file in part:
+                shutil.copyfile(file, folder / file.name)
+            for name, predict in engines.items():
                 start = time.monotonic()
-                accuracy = self.predict(student)
-                rate = round(images / (time.monotonic() - start), 2)
-                yield {"arm": name, "images": images, "accuracy": accuracy, "per_second": rate}
+                accuracy = predict(folder)
+                rate = round(len(part) / (time.monotonic() - start), 2)
+                yield {"arm": name, "images": len(part), "accuracy": accuracy, "per_second": rate}
 
 
 def print_medians():
@@ -190,13 +263,16 @@ def seed_range(text):
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("task", type=pathlib.Path, nargs="?")
-    parser.add_argument("command", choices=["label", "add", "run", "features", "speed"], nargs="?")
+    commands = ["label", "add", "run", "features", "depths", "speed"]
+    parser.add_argument("command", choices=commands, nargs="?")
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / ".build/fewer-answers")
     parser.add_argument("--seeds", type=seed_range, default=[1])
     parser.add_argument("--requests", type=int, default=1000)
     parser.add_argument("--wrong", type=float, default=0)
     parser.add_argument("--against", nargs="+", default=[])
+    parser.add_argument("--unseen", type=int)
+    parser.add_argument("--arm")
     parser.add_argument("--new")
     parser.add_argument("--formerly")
     parser.add_argument("--turns", type=int, default=3)
@@ -205,7 +281,8 @@ def main():
         return print_medians()
     experiment = Experiment(options)
     for result in getattr(experiment, options.command)():
-        line = json.dumps({"command": options.command, "task": experiment.data.name} | result)
+        arm = {"arm": options.arm} if options.arm else {}
+        line = json.dumps({"command": options.command, "task": experiment.name} | arm | result)
         print(line, flush=True)
         with RESULTS.open("a") as file:
             file.write(line + "\n")
