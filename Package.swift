@@ -466,8 +466,9 @@ let package = Package(
       dependencies: [
         "ComdRecipes", "TestSupport", "ClusterFixtures", "ComdBlobStore", "ComdChatTemplates",
         "ComdCoordinatorCore", "ComdCoordinatorRuntime", "ComdDatasets", "ComdDistillation",
-        "ComdDomain", "ComdFormats", "ComdLocks", "ComdPromptEncoding", "ComdSettings", "ComdStore",
-        "ComdTasks", "ComdTransport", "ComdWireFormat", "ComdWorkerRuntime", logging,
+        "ComdDomain", "ComdFormats", "ComdLocks", "ComdPromptEncoding", "ComdSchemas",
+        "ComdSettings", "ComdStore", "ComdTasks", "ComdTransport", "ComdWireFormat",
+        "ComdWorkerRuntime", logging,
       ],
       swiftSettings: strict + unoptimized),
     tests("Worker", "WorkerCore", ["TestSupport", "ComdDomain", "ComdExchangePlan"]),

@@ -31,6 +31,13 @@ extension TaskTrial {
   fileprivate func run(_ name: String, _ options: String..., status: Int32 = 0) async throws -> (
     output: String, log: String
   ) {
+    try await run(name, options, status: status)
+  }
+
+  @discardableResult
+  fileprivate func run(_ name: String, _ options: [String], status: Int32 = 0) async throws -> (
+    output: String, log: String
+  ) {
     try await comd(
       "run", "--teacher", Self.models + "/teacher", "--images", images, "--prompt",
       "what covers the ground ?", "--dir", folder.path(name), "--workers", "1", more: options,
@@ -71,7 +78,8 @@ struct ClassifierRunTests {
   }
 
   @Test(
-    "answers alike with its early exits and from stored features, and has none at a fixed depth")
+    "answers alike with its early exits and from stored features, and has none at a fixed depth or for related images"
+  )
   func earlyExits() async throws {
     let trial = try await TaskTrial(images: 1_200)
     let teacher = TaskTrial.models + "/teacher"
@@ -92,6 +100,20 @@ struct ClassifierRunTests {
     try await trial.comd(
       "run", "--results-from", path("run"), "--dir", path("fixed"), "--student", teacher + ":48:4")
     #expect(try #require(try trial.report("fixed").verdict?.classifier).earlyExits == nil)
+
+    // The same images in 100 folders, whose images the user calls related.
+    let names = try FileManager.default.contentsOfDirectory(atPath: trial.images).sorted()
+    for (index, name) in names.enumerated() {
+      let folder = "\(trial.images)/\(index % 100)"
+      try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+      try FileManager.default.moveItem(
+        atPath: "\(trial.images)/\(name)", toPath: "\(folder)/\(name)")
+    }
+    try await trial.comd(
+      "run", "--teacher", teacher, "--student", teacher + ":48", "--images", trial.images,
+      "--prompt", "is there a circle ?", "--choices", "yes,no", "--dir", path("grouped"),
+      "--results-from", path("run"), "--group-by", "folder")
+    #expect(try #require(try trial.report("grouped").verdict?.classifier).earlyExits == nil)
   }
 
   @Test("embeds each class name or description once, and refuses to describe an unknown class")
@@ -161,6 +183,30 @@ struct ClassifierRunTests {
     if namesAreRight { #expect(verdict.outcome == .unknown) }
     // The review says nothing about other names.
     #expect(try await next("other", "--describe", "water=blue").secondOpinion?.isDecided == false)
+  }
+
+  @Test("has no second opinion about an absence, unless the user describes it")
+  func absence() async throws {
+    let trial = try await TaskTrial(images: 100)
+    let encoder = fixture("Transformer/encoders/siglip-with-tokenizer")
+    let options = ["--choices", Self.choices + ",none", "--student", encoder]
+    try await trial.run("plain", options)
+    #expect(try #require(try trial.report("plain").verdict).secondOpinion == nil)
+    try await trial.run("described", options + ["--describe", "none=an empty floor"])
+    #expect(try trial.report("described").verdict?.secondOpinion != nil)
+  }
+
+  @Test("has no second opinion on images that an earlier run has selected for being difficult")
+  func selectedImages() async throws {
+    let trial = try await TaskTrial(images: 400)
+    let encoder = fixture("Transformer/encoders/siglip-with-tokenizer")
+    let options = [
+      "--choices", Self.choices, "--student", encoder, "--max-teacher-requests", "200",
+    ]
+    try await trial.run("first", options + ["--iterations", "2", "--selection", "margin"])
+    #expect(try trial.report("first").verdict?.secondOpinion != nil)
+    try await trial.run("next", options + ["--results-from", trial.folder.path("first")])
+    #expect(try #require(try trial.report("next").verdict).secondOpinion == nil)
   }
 
   @Test("does without the class names, and says so, if the encoder has no tokenizer")

@@ -198,7 +198,7 @@ package actor ReviewSession {
     verdict?.setReview(begunReview)
     var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
     if hasFavoredNames {
-      lines.insert("The class names are more accurate than the teacher.", at: 0)
+      lines.insert("The class names were right more often than the teacher.", at: 0)
     }
     lines += secondOpinion?.sentences ?? []
     if review.better == nil, !mayDraw, open().isEmpty {

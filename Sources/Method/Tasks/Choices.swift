@@ -94,7 +94,8 @@ public struct Choices: Hashable, Sendable {
     }
   }
 
-  private static func meansNothing(_ name: String) -> Bool {
+  /// Whether a class stands for an absence or a remainder, such as "no defect" or "other".
+  package static func meansNothing(_ name: String) -> Bool {
     let first = name.lowercased().prefix { $0.isLetter || $0 == "/" }
     return "no not none nothing neither other something unknown unclear empty absent false n/a"
       .split(separator: " ").contains(first)

@@ -94,7 +94,8 @@ public struct SecondOpinion: Codable, Equatable, Sendable {
   ///
   /// - Parameters:
   ///   - label: the correct classes; nil if the person has not given them.
-  ///   - isLast: whether no decision follows. The teacher then wins a tie.
+  ///   - isLast: whether no decision follows. The teacher then wins a tie, and also if the names
+  ///     were right fewer than `decisiveLead` times, which is too little to overrule it.
   public mutating func record(_ answers: Answers, label: [Int]?, _ heads: ClassHeads, isLast: Bool)
   {
     for index in fields.indices where fields[index].winner == nil {
@@ -104,7 +105,8 @@ public struct SecondOpinion: Codable, Equatable, Sendable {
       }
       let lead = fields[index].nameWins - fields[index].teacherWins
       if isLast || abs(lead) >= Self.decisiveLead {
-        fields[index].winner = lead > 0 ? .names : .teacher
+        let haveNamesWon = lead > 0 && fields[index].nameWins >= Self.decisiveLead
+        fields[index].winner = haveNamesWon ? .names : .teacher
       }
     }
   }

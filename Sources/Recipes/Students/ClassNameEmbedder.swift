@@ -6,6 +6,7 @@ import ComdProbing
 import ComdSchemas
 import ComdSettings
 import ComdStore
+import ComdTasks
 import ComdTransformer
 import Logging
 
@@ -111,11 +112,20 @@ extension ClassHeads {
     }
   }
 
-  /// The classes that the names alone give an image. A head with a class that is an absence has
-  /// none.
-  func zeroShotClasses(of features: [Float], by names: ClassNames) -> [Int?] {
-    zip(heads, names.nearestClasses(to: features, sizes: sizes)).map { head, nearest in
-      head.labels.allSatisfy { head.subject(of: $0) != nil } ? nearest : nil
+  /// The classes that the names alone give an image. A head has none if one of its classes is an
+  /// absence, such as "no" or "other", and the user has not described what its images show.
+  func zeroShotClasses(
+    of features: [Float], by names: ClassNames, describedAs descriptions: [String: String]
+  ) -> [Int?] {
+    // The keys of the descriptions name the field, too.
+    var remainingKeys = labels[...]
+    return zip(heads, names.nearestClasses(to: features, sizes: sizes)).map { head, nearest in
+      let keys = remainingKeys.prefix(head.labels.count)
+      remainingKeys.removeFirst(keys.count)
+      let hasAbsence = zip(head.labels, keys).contains { label, key in
+        descriptions[key] == nil && (head.subject(of: label) == nil || Choices.meansNothing(label))
+      }
+      return hasAbsence ? nil : nearest
     }
   }
 }

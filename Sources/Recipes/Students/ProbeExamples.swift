@@ -66,6 +66,24 @@ struct ProbeExamples {
     return sample
   }
 
+  /// At most `count` of some images, in their order. They are the first ones, except that each
+  /// class gets `perClass` of its examples, or as many as it has.
+  func sample(_ count: Int, of images: [Digest], withExamplesOfEachClass perClass: Int) -> [Digest]
+  {
+    var taken = headSizes.map { [Int](repeating: 0, count: $0) }
+    var required: Set<Digest> = []
+    for example in examples {
+      let isNeeded = example.classes.enumerated().contains { head, own in
+        taken[head][own] < perClass
+      }
+      guard isNeeded else { continue }
+      required.insert(example.image)
+      for (head, own) in example.classes.enumerated() { taken[head][own] += 1 }
+    }
+    let byPriority = images.filter(required.contains) + images.filter { !required.contains($0) }
+    return images.filter(Set(byPriority.prefix(count)).contains)
+  }
+
   mutating func append(_ image: TaskSplit.Item, classes: [Int]) {
     examples.append(
       Example(image: image.digest, name: image.name, classes: classes, probabilities: []))

@@ -71,13 +71,15 @@ extension Probing {
   }
 
   /// A random sample of the examples and, if selection has computed their features, the candidates.
-  /// It has no validation image.
+  /// It has no validation image. It has some examples of each class, because an exit would take the
+  /// images of a class that it has never seen for one of the others.
   private func imagesForExits(with encoder: Int) async throws -> [Digest] {
     let candidates = task.settings.selectsBeforeTraining ? task.plan.split.candidates ?? [] : []
     let all = Set(examples.images + candidates.map(\.digest)).sorted()
     try await features.compute(of: all, with: encoder)
     var random = SeededRandom(seed: task.settings.method.seed, "early exits")
-    return Array(random.shuffled(all.filter(features.isReadable)).prefix(EarlyExits.imagesMax))
+    let shuffled = random.shuffled(all.filter(features.isReadable))
+    return examples.sample(EarlyExits.imagesMax, of: shuffled, withExamplesOfEachClass: 3)
   }
 
   /// - Parameter logprobs: (images, heads, classes).

@@ -71,11 +71,13 @@ extension Probing {
   /// Compares the teacher with the names on the first iteration's images, which are random, as far
   /// as the search has computed their features.
   ///
-  /// - Returns: nil if the two rarely disagree, or if no encoder with a text tower was tried.
+  /// - Returns: nil if the two rarely disagree, if no encoder with a text tower was tried, or if
+  ///   the first iteration has inherited images that were selected for being difficult.
   func findDisputes() throws -> (opinion: SecondOpinion, disputes: [NameDispute])? {
     guard !task.settings.hasHumanTeacher, let encoder = encoderWithTextTower,
       try features.hasTried(encoder)
     else { return nil }
+    if try task.store.previousTaskPlan()?.split.hasSelectedImages == true { return nil }
     let taught = try taughtImages(upTo: 1)
     let missing = try Set(features.extractor(encoder).withoutFeatures(taught))
     let sample = taught.filter { !missing.contains($0) }.prefix(Self.comparedImagesMax)
@@ -114,7 +116,8 @@ extension Probing {
     let taught = Dictionary(zip(examples.images, examples.classes)) { first, _ in first }
     return try zip(images, extractor.features(of: images)).compactMap { image, vector in
       guard let teacher = taught[image] else { return nil }
-      let zeroShot = heads.zeroShotClasses(of: vector.values, by: names)
+      let zeroShot = heads.zeroShotClasses(
+        of: vector.values, by: names, describedAs: task.options.descriptions)
       return (image, SecondOpinion.Answers(teacher: teacher, names: zeroShot))
     }
   }

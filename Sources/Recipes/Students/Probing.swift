@@ -85,7 +85,8 @@ final class Probing {
 
     // Among related images, cross-validation would also overrate the exits.
     let gap = findGap(of: choice.probe, on: exampleFeatures)
-    if gap == nil { student = try await addingEarlyExits(to: student, choice) }
+    let hasRelatedImages = gap != nil || task.options.grouping == .folder
+    if !hasRelatedImages { student = try await addingEarlyExits(to: student, choice) }
 
     let model = try publish(student, from: extractor)
     try answerValidationSet(as: model, with: student, from: extractor)

@@ -15,6 +15,7 @@ package struct ZeroShotClassifier {
   private let encoder: PooledEncoder
   private let heads: ClassHeads
   private let names: ClassNames
+  private let descriptions: [String: String]
 
   /// Loads the first encoder that has a text tower. It blocks.
   ///
@@ -32,6 +33,7 @@ package struct ZeroShotClassifier {
     let embeddings = try TextTower(tower, folder: folder, on: compute)
       .embeddings(of: heads.captions(describedAs: task.descriptions))
     self.heads = heads
+    descriptions = task.descriptions
     names = ClassNames(embeddings: embeddings, columns: columns)
     model = try Model.classifier(config, from: folder, heads: nil, pixelMapping: task.pixelMapping)
     encoder = PooledEncoder(model, on: compute)
@@ -40,7 +42,8 @@ package struct ZeroShotClassifier {
   /// See `SecondOpinion.Answers.names`.
   package func classes(of image: InputImage) throws -> [Int?] {
     let input = try model.classifierInput(image.read(), name: image.name)
-    return heads.zeroShotClasses(of: encoder.features(of: [input])[0], by: names)
+    let features = encoder.features(of: [input])[0]
+    return heads.zeroShotClasses(of: features, by: names, describedAs: descriptions)
   }
 }
 

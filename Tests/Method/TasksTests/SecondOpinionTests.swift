@@ -30,6 +30,14 @@ struct SecondOpinionTests {
     #expect(opinion.isDecided && opinion.winningClasses(of: dispute, choices) == [0])
   }
 
+  @Test("win a review that ends early only if they were right six times", arguments: [1, 5, 6])
+  func littleEvidence(wins: Int) throws {
+    var opinion = try #require(try compare([dispute], choices))
+    for _ in 1..<wins { opinion.record(dispute, label: [0], choices, isLast: false) }
+    for win in 1...wins { opinion.record(dispute, label: [1], choices, isLast: win == wins) }
+    #expect(opinion.isDecided && opinion.favorsNames == (wins == 6))
+  }
+
   @Test("win or lose each field on its own, and are silent where they have no answer")
   func fields() throws {
     let field = #"{"enum": ["x", "y"]}"#

@@ -10,13 +10,13 @@ public import ComdDomain
 /// - Parameters:
 ///   - read: returns the content of each of these images, or nil for an unreadable one.
 ///   - isAnswered: whether the previous run has the teacher's answer about an image.
-///   - hasOutdatedAnswer: whether the teacher has answered an image before classes were added.
+///   - wasAskedWithFewerClasses: whether the teacher has got an image before classes were added.
 ///     Such an image is a candidate rather than one of the first training images.
 /// - Throws: the errors of the closures.
 public func drawSplit(
   _ request: SplitRequest, read: @escaping ([String]) throws -> [ImageContent?],
   isAnswered: @escaping (Digest) throws -> Bool,
-  hasOutdatedAnswer: (Digest) throws -> Bool = { _ in false }
+  wasAskedWithFewerClasses: (Digest) throws -> Bool = { _ in false }
 ) throws -> DrawnSplit {
   let images = ImageCache(read: read)
   let randomOrder = RandomOrder(of: request.names, seed: request.seed)
@@ -52,7 +52,7 @@ public func drawSplit(
   let training = try TrainingSampler(request, picker, leakFilter, isAnswered: isAnswered).draw(
     requests: request.requestsMax - split.requests,
     probablyFree: labeledNames + (earlier?.usedNames ?? []), others: previewed + notPreviewed,
-    isAskedLast: hasOutdatedAnswer)
+    isAskedLast: wasAskedWithFewerClasses)
   split.training = training.firstIteration
   split.candidates = training.candidates
   split.perIteration = training.perIteration

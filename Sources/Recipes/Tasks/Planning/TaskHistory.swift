@@ -70,7 +70,16 @@ struct TaskHistory {
     try previouslyAsked.contains(image) && answers.has(image)
   }
 
-  func hasOutdatedAnswer(about image: Digest) throws -> Bool {
+  /// Whether this run labels a folder with more classes than an earlier one had.
+  var hasAddedClasses: Bool { outdated != nil }
+
+  /// Whether the teacher has got an image before classes were added, even if it refused to answer.
+  func wasAskedWithFewerClasses(about image: Digest) throws -> Bool {
+    guard hasAddedClasses else { return false }
+    return try previouslyAsked.contains(image) || hasOutdatedAnswer(about: image)
+  }
+
+  private func hasOutdatedAnswer(about image: Digest) throws -> Bool {
     try outdated?.answer(about: image) != nil
   }
 

@@ -86,7 +86,7 @@ final class TaskPlanner {
     defer { preparation.progress.end() }
     let drawn = try drawSplit(
       request, read: folder.readContents, isAnswered: history.isInherited,
-      hasOutdatedAnswer: history.hasOutdatedAnswer)
+      wasAskedWithFewerClasses: history.wasAskedWithFewerClasses)
     let plan = try plan(from: drawn, of: folder, allowance, after: history)
 
     // Tell the user what it means, and refuse a plan that cannot work.
@@ -141,7 +141,9 @@ final class TaskPlanner {
     request.trainedBefore = Set(history.studentTrainingImages.map(\.digest))
     request.previewed = history.previewed
 
-    if request.previous?.validation.isEmpty ?? true {
+    // After classes were added, an earlier validation set would have to be paid for again.
+    let hasEarlierValidationSet = request.previous?.validation.isEmpty == false
+    if !hasEarlierValidationSet || history.hasAddedClasses {
       request.mayKeepValidation = false
       request.validationSize =
         request.validationSize ?? validationSizeOfLabeling(images: folder.names.count, limit: limit)
