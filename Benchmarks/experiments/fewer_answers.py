@@ -15,7 +15,7 @@ usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--w
             last `run`.
   speed     The speed of the last `run`'s student and of other students, in turns, from JPEG files
             to answers. The last one also runs in ONNX Runtime in int8, which has to be installed.
-            Each turn takes another part of test/, and includes loading the model.
+            Each turn takes another part of test/. comd's time includes loading the model.
 
 --unseen N moves the last training images to test/ until that has N. --arm names the results, for
 example those of another --comd.
@@ -201,7 +201,8 @@ class Experiment:
     def depths(self):
         images = len(read_lines(self.data / "test.jsonl"))
         for name in self.options.against:
-            yield {"arm": name, "images": images, "accuracy": self.predict(self.other_student(name))}
+            accuracy = self.predict(self.other_student(name))
+            yield {"arm": name, "images": images, "accuracy": accuracy}
 
     def onnx_runtime(self, student):
         """A function from a folder to the accuracy of a student's export, for a task of choices."""

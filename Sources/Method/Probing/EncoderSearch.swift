@@ -1,8 +1,9 @@
 /// Chooses a classifier's encoder and depth: the fastest that is as good as the best.
 ///
 /// Every encoder first gets a pilot on a part of the images, and only those that may still be
-/// chosen get the others. The search ends as soon as one leaves nothing to gain. All comparisons
-/// are by leave-one-out agreement with the training answers; the validation set is not involved.
+/// chosen get the others. Once an encoder leaves nothing to gain, no slower one is tried. All
+/// comparisons are by leave-one-out agreement with the training answers; the validation set is not
+/// involved.
 /// - Source: racing, Maron & Moore 1994; the one-standard-error rule, Breiman et al. 1984.
 public struct EncoderSearch: Sendable {
   /// One depth of one encoder, evaluated on the first images.
@@ -80,13 +81,21 @@ public struct EncoderSearch: Sendable {
     func suffices(_ trials: [Trial]) -> Bool {
       trials.contains { $0.reducibleError <= Self.tolerance.lowerBound }
     }
-    if finals.contains(where: suffices) { return .choose(choice) }
+    // A faster encoder may be as good, although it has not looked sufficient on its pilot.
+    if let sufficient = finals.firstIndex(where: suffices) {
+      return finish(withContendersAmong: 0..<sufficient)
+    }
     for encoder in pilots.indices where finals[encoder].isEmpty {
       if pilots[encoder].isEmpty { return .evaluate(encoder: encoder, images: min(pilot, images)) }
       if suffices(pilots[encoder]) { return .evaluate(encoder: encoder, images: images) }
     }
+    return finish(withContendersAmong: pilots.indices)
+  }
+
+  /// Evaluates the first of these encoders that may still be chosen on all images, or else chooses.
+  private func finish(withContendersAmong encoders: Range<Int>) -> Step {
     let leader = Self.best(pilots.joined())
-    let contender = pilots.indices.first { encoder in
+    let contender = encoders.first { encoder in
       finals[encoder].isEmpty && pilots[encoder].contains { mayReplace(leader, with: $0) }
     }
     guard let contender else { return .choose(choice) }

@@ -46,6 +46,13 @@ struct EncoderSearchTests {
     #expect(search([0.999, 1, 1], noise: noise) == (0, [[0, 250], [0, 750]]))
   }
 
+  @Test("compares an encoder that leaves nothing to gain with a faster one that is as good")
+  func fasterContender() {
+    let outcome = search([0.994, 0.996, 1], noise: 0.1)
+    #expect(outcome == (0, [[0, 250], [1, 250], [1, 750], [0, 750]]))
+    #expect(search([0.9, 0.996, 1], noise: 0.1) == (1, [[0, 250], [1, 250], [1, 750]]))
+  }
+
   @Test("gives only a pilot to encoders that are clearly worse")
   func races() {
     #expect(search([0.5, 0.9, 0.7]) == (1, [[0, 250], [1, 250], [2, 250], [1, 750]]))
