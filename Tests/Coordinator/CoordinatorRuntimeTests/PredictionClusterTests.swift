@@ -84,7 +84,13 @@ private func work(
 ) async throws -> Set<JobID> {
   let client = try MessageClient(
     endpoint: endpoint, security: .curve(access.keys, serverKey: access.coordinatorPublicKey))
-  func say(_ message: WorkerMessage) throws { try client.send([Frame(encode(message))]) }
+  func say(_ message: WorkerMessage) throws {
+    do {
+      try client.send([Frame(encode(message))])
+    } catch TransportError.notConnected {
+      // The cluster has stopped, because the other worker has finished all jobs.
+    }
+  }
   let hello = WorkerHello(
     protocolVersion: protocolVersion, worker: WorkerID(name: name, incarnation: 1), threads: 1,
     memoryBytes: 1, kernelSet: "k", peerEndpoint: "tcp://127.0.0.1:1",
