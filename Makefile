@@ -20,7 +20,7 @@ TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath 
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
 	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install \
-	site references llama-cpp ollama transformers kubernetes tensorboard arm64
+	site references llama-cpp ollama transformers kubernetes tensorboard arm64 pure-wheel
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -45,7 +45,8 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
-test-tools: $(VENV)-test/ready ## install datasets, ONNX Runtime and TensorBoard for `make test`
+test-tools: $(VENV)-test/ready ## install datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
+	@scripts/packages.sh ffmpeg
 
 test-package: build ## test the Python module, the Swift example, README's quick start and the tutorial
 	$(BUILD_EXAMPLE)
@@ -135,8 +136,8 @@ kubernetes: ## submit deploy/kubernetes to a real API server, at the restricted 
 tensorboard: build ## read a run's event files with TensorBoard
 	$(TEST_PACKAGE) -p test_tensorboard.py
 
-arm64: ## cross-compile the kernels, and compare their results under QEMU with this machine's
-	@scripts/arm64.sh
+arm64: build test-tools ## cross-compile comd, and compare it under QEMU with this machine's (needs root)
+	@scripts/arm64.sh $(COMD)
 
 client: build ## test `comd serve` with the `openai` client from $COMD_PYTHON
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
@@ -162,6 +163,9 @@ package: build ## build a Debian package for machines without Swift: dist/comd_*
 wheel: build $(VENV)-wheel/ready ## build a wheel with the program and the Python module: dist/comd-*.whl
 	@scripts/packages.sh bzip2 cmake dpkg-dev g++ libbrotli-dev libnghttp2-dev libsodium-dev pkgconf
 	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-wheel.sh $(COMD) dist
+
+pure-wheel: $(VENV)-wheel/ready ## build the Python module alone, for any platform: dist/pure/comd-*.whl
+	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-pure-wheel.sh dist/pure
 
 test-install: wheel package ## run the tutorial from both packages in a minimal Debian (needs root)
 	@scripts/packages.sh debootstrap

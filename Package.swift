@@ -13,7 +13,8 @@ let strict: [SwiftSetting] = [
 ]
 /// Modules that may hold unsafe pointers; every use is marked.
 let unsafeModule: [SwiftSetting] = strict + [.strictMemorySafety()]
-let fastC: [CSetting] = [.unsafeFlags(["-O3", "-Wall", "-Werror"])]
+/// On arm64, clang would fuse `a * b + c` into one operation, which rounds differently.
+let fastC: [CSetting] = [.unsafeFlags(["-O3", "-ffp-contract=off", "-Wall", "-Werror"])]
 
 /// For generic types that others use with every message: they are made for the types that these put
 /// into them, and need not look up at run time what these are.
@@ -21,8 +22,15 @@ let inlined: [SwiftSetting] = [
   .unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))
 ]
 
+#if compiler(>=6.3)
+  let noOptimization = ["-Onone"]
+#else
+  // Debian's Swift 6.2, which `make arm64` uses, fails an assertion in this pass.
+  let noOptimization = ["-Onone", "-Xllvm", "-sil-disable-pass=use-prespecialized"]
+#endif
+
 /// For tests and for what only calls other modules: compiled four times as fast.
-let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+let unoptimized: [SwiftSetting] = [.unsafeFlags(noOptimization, .when(configuration: .release))]
 
 /// For what computes with weights: its tests would take minutes in a debug build otherwise.
 let optimized: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
@@ -136,7 +144,8 @@ let package = Package(
         "ComdChatTemplates", "ComdDistillation", "ComdDomain", "ComdFormats", "ComdJSON",
         "ComdModelTypes", "ComdSchemas",
       ], settings: strict + optimized),
-    module("Method", "ComdProbing", ["ComdKernels"], settings: strict + optimized),
+    module(
+      "Method", "ComdProbing", ["ComdKernels", "ComdModelTypes"], settings: strict + optimized),
     module("Method", "ComdEvaluation", ["ComdDomain", "ComdDistillation", "ComdDatasets"]),
 
     // The wire format and its transports.

@@ -31,6 +31,7 @@ nav:
   - A student for a task:
       - tasks.md
       - classifier.md
+      - onnx.md
       - pixels.md
       - Batch inference: predict.md
       - Python and Swift: library.md
@@ -39,6 +40,7 @@ nav:
   - A labeled folder:
       - labeling.md
       - human-teacher.md
+      - video.md
   - Competitive distillation:
       - Open-ended instructions: open-ended.md
       - judging.md

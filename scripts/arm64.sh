@@ -1,28 +1,33 @@
 #!/usr/bin/env bash
-# Compiles CKernels for this machine and for arm64, and checks under QEMU that their results are
-# bit-identical.
+# Cross-compiles comd for arm64, and checks it under QEMU: the kernels against their references, and
+# the program against this machine's. Needs root. Usage: arm64.sh COMD [OPTION-OF-arm64.py...]
 set -euo pipefail
+comd=$(realpath "$1")
 cd "$(dirname "$0")/.."
-for tool in qemu-aarch64 aarch64-linux-gnu-gcc; do
-  command -v "$tool" >/dev/null && continue
-  echo "skipped: $tool is missing: apt install qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross"
-  exit 0
+root=$PWD/.build/arm64/root
+products=.build/aarch64-unknown-linux-gnu/release
+
+for product in comd comdPackageTests; do
+  scripts/arm64-root.sh env COMD_TEST_TARGETS=Kernels swift build --destination /arm64.json \
+    --only-use-versions-from-resolved-file -c release -Xswiftc -enable-testing \
+    -debug-info-format none --product $product
 done
-kernels=Sources/Engine/CKernels
-work=.build/arm64
-mkdir -p "$work"
-# Swift's clang, with the flags of Package.swift. The kernels take a minute, so they are kept.
-compile() {
-  local clang=(clang -O3 -Wall -Werror -fuse-ld=lld -I "$kernels/include" "${@:2}")
-  if [ ! -e "$1.o" ] || [ -n "$(find "$kernels" -newer "$1.o")" ]; then
-    "${clang[@]}" -r "$kernels"/*.c -o "$1.o"
-  fi
-  "${clang[@]}" -static "$1.o" scripts/kernel_digests.c -lm -o "$1"
-}
-compile "$work/native"
-compile "$work/arm64" --target=aarch64-linux-gnu
-"$work/native" >"$work/native.txt"
-qemu-aarch64 "$work/arm64" >"$work/arm64.txt"
-diff "$work/native.txt" "$work/arm64.txt"
-echo "all $(wc -l <"$work/native.txt") results are bit-identical on $(uname -m) and arm64" \
-  "($(qemu-aarch64 --version | sed -n 1p))"
+scripts/arm64-root.sh scripts/kernel_throughput.py
+# This processor has dot products, so the tests cover the portable kernels and both NEON sets.
+scripts/arm64-root.sh qemu-aarch64 -cpu neoverse-n1 $products/comdPackageTests.xctest \
+  --testing-library swift-testing
+
+# comd starts its own workers, so the kernel has to hand arm64 programs to QEMU. From Linux 6.7 on,
+# that can be set for a user namespace alone. Workers inherit no variables, so a script sets them.
+cat >"$root/emulator" <<END
+#!/bin/sh
+exec "$root/usr/bin/qemu-aarch64" -L "$root" -cpu "\${QEMU_CPU:-neoverse-n1}" "\$@"
+END
+chmod +x "$root/emulator"
+rule=$(sed "s|:/usr/bin/.*|:$root/emulator:|" "$root/usr/share/qemu/binfmt.d/qemu-aarch64.conf")
+unshare --user --map-root-user --mount bash -e -c '
+  mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+  echo "$0" >/proc/sys/fs/binfmt_misc/register
+  exec "$@"' "$rule" \
+  .build/venv-test/bin/python scripts/arm64.py --comd "$comd" --arm64 "$root/comd/$products/comd" \
+  "${@:2}"

@@ -9,6 +9,7 @@ cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp -r python/{comd,pyproject.toml,hatch_build.py,README.md} "$work"
+cat python/program.toml >>"$work/pyproject.toml"
 install -D --strip "$build" "$work/comd/bin/comd"
 scripts/licenses.sh "$build" "$work/licenses"
 scripts/wheel-libraries.sh .build/wheel-libraries

@@ -1,5 +1,6 @@
-# Lints and tests every change. A tag also builds the wheel, the Debian package and the container
-# image, as artifacts of the workflow run; nothing is published.
+# Lints and tests every change, on x86-64 and on arm64. A tag also builds the wheel, the Debian
+# package and the container image for both, and the pure Python wheel. They are artifacts of the
+# workflow run; nothing is published.
 name: CI
 
 on:
@@ -17,7 +18,11 @@ concurrency:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     container:
       image: swift:6.3-bookworm
       options: --init # tests kill processes, whose children must be reaped
@@ -32,7 +37,10 @@ jobs:
   packages:
     if: github.ref_type == 'tag'
     needs: test
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     container: swift:6.3-bookworm
     timeout-minutes: 45
     steps:
@@ -49,12 +57,27 @@ jobs:
           /tmp/venv/bin/pip install dist/*.whl
           test "$(/tmp/venv/bin/comd --version)" = "comd ${GITHUB_REF_NAME#v}"
       - uses: actions/upload-artifact@v4
-        with: { name: packages, path: dist, if-no-files-found: error }
+        with: { name: "packages-${{ runner.arch }}", path: dist, if-no-files-found: error }
+
+  pure-wheel:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - run: make pure-wheel
+      - uses: actions/upload-artifact@v4
+        with: { name: pure-wheel, path: dist/pure, if-no-files-found: error }
 
   image:
     if: github.ref_type == 'tag'
     needs: test
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
@@ -66,4 +89,4 @@ jobs:
           docker run --rm "$image" --version
           docker save --output comd-image.tar "$image"
       - uses: actions/upload-artifact@v4
-        with: { name: image, path: comd-image.tar, if-no-files-found: error }
+        with: { name: "image-${{ runner.arch }}", path: comd-image.tar, if-no-files-found: error }

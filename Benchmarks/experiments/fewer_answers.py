@@ -210,7 +210,7 @@ class Experiment:
         import int8_classifier as peers
 
         path = self.fresh("export") / "student.onnx"
-        self.comd("export", student, "--out", path)
+        self.comd("export", student, "--no-resize", "--out", path)
         export = peers.Export(path)
         predict = peers.peer(export, peers.onnx_runtime(export, "int8"), os.cpu_count())
         labels = {row["image"]: row["answer"] for row in read_lines(self.data / "test.jsonl")}

@@ -25,24 +25,19 @@ CALIBRATION_IMAGES = 64
 
 
 class Export:
-    """An ONNX file of `comd export`, used as its metadata says."""
+    """An ONNX file of `comd export --no-resize`, used as its metadata says."""
 
     def __init__(self, path):
         self.path = path
         metadata = onnxruntime.InferenceSession(path).get_modelmeta().custom_metadata_map
         self.labels = json.loads(metadata["labels"])
-        self.side, self.rescale, self.mean, self.std = (
-            json.loads(metadata[key])
-            for key in ("image_size", "rescale_factor", "image_mean", "image_std")
-        )
+        self.side = int(metadata["image_size"])
 
     def pixels(self, file):
         image = Image.open(file)
         image.draft("RGB", (self.side, self.side))
         image = ImageOps.exif_transpose(image).convert("RGB")
-        values = numpy.asarray(image.resize((self.side, self.side), Image.BICUBIC), numpy.float32)
-        values = (values * self.rescale - numpy.float32(self.mean)) / numpy.float32(self.std)
-        return numpy.ascontiguousarray(values.transpose(2, 0, 1)[None])
+        return numpy.array(image.resize((self.side, self.side), Image.BICUBIC))[None]
 
     def answer(self, outputs):
         """`outputs` are the logits, then the probabilities of each head."""
@@ -63,7 +58,7 @@ def onnx_runtime(export, precision):
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
     session = onnxruntime.InferenceSession(path, options)
-    return lambda pixels: session.run(None, {"pixel_values": pixels})
+    return lambda pixels: session.run(None, {"images": pixels})
 
 
 def open_vino(export, calibration, threads):
@@ -72,7 +67,7 @@ def open_vino(export, calibration, threads):
 
     core = openvino.Core()
     model = core.read_model(export.path)
-    model.reshape([1, 3, export.side, export.side])
+    model.reshape([1, export.side, export.side, 3])
     model = nncf.quantize(
         model,
         nncf.Dataset([export.pixels(file) for file in calibration]),
@@ -146,7 +141,9 @@ def main():
         # Outside its run's folder, the student finds no stored features.
         student, path = shutil.copytree(chosen.student, scratch / "student"), scratch / "model.onnx"
         subprocess.run(
-            [chosen.comd, "export", student, "--out", path], check=True, capture_output=True
+            [chosen.comd, "export", student, "--no-resize", "--out", path],
+            check=True,
+            capture_output=True,
         )
         export, threads = Export(path), chosen.threads
         calibration = sorted((chosen.task / "train").iterdir())[:CALIBRATION_IMAGES]

@@ -61,9 +61,9 @@ extension Model {
 private func fillNormal(_ values: FloatBuffer, deviation: Double, seed: UInt64) {
   var stream = SeededRandom(seed: seed)
   for index in stride(from: 0, to: values.count, by: 2) {
-    let radius = deviation * (-2 * log(1 - stream.unit())).squareRoot()
+    let radius = deviation * (-2 * PortableMath.log(1 - stream.unit())).squareRoot()
     let angle = 2 * Double.pi * stream.unit()
-    values[index] = Float(radius * cos(angle))
-    if index + 1 < values.count { values[index + 1] = Float(radius * sin(angle)) }
+    values[index] = Float(radius * PortableMath.cos(angle))
+    if index + 1 < values.count { values[index + 1] = Float(radius * PortableMath.sin(angle)) }
   }
 }

@@ -78,10 +78,10 @@ final class ThermalImageTests: Sendable {
     var request = PredictionPlan.Request()
     request.task = ImageTask(prompt: "Which?", answer: .text)
     request.imageOptions = imageOptions
-    request.files = (images, out)
+    request.files = (ImageInputs(folder: images), out)
     let plan = try PredictionPlan(
       teacher, asked: request, options: InferenceOptions(threads: 1), fallback: nil, Reporter(note))
-    try await plan.predict(folder: images, to: out, on: .thisProcess)
+    try await plan.predict(ImageInputs(folder: images), to: out, on: .thisProcess)
   }
 
   @Test(

@@ -35,6 +35,7 @@ struct DefaultPrecisionTests {
     arguments: [
       (InstructionSet.portable, Precision.f32, Precision.f32), (.avx2, .w8a8, .f32),
       (.avx512vnni, .w8a8, .f32), (.avx512bf16, .w8a8, .bf16), (.avx512amx, .bf16, .bf16),
+      (.neon, .f32, .f32), (.neonDotProduct, .w8a8, .f32),
     ])
   func byCPU(instructionSet: InstructionSet, inference: Precision, training: Precision) throws {
     let outline = try ModelOutline(large)

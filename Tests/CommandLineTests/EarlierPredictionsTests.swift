@@ -50,7 +50,8 @@ struct EarlierPredictionsTests {
     }
     var file = try PredictionFile(out, settings: [:])
     _ = try EarlierPredictions.reconcile(
-      &file, with: images, unanswered: queue, deleted: deleted, now: now, reporter)
+      &file, with: ImageInputs(folder: images), unanswered: queue, deleted: deleted, now: now,
+      reporter)
     var outcome = try Outcome(
       unanswered: queue.names(after: "", count: 10), verifiedLines: file.verifiedLines.count,
       messages: messages.withLock { $0 })

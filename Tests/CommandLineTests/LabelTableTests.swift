@@ -19,20 +19,22 @@ struct LabelTableTests {
     let files: [String: UInt8] = [
       "photos/1.png": 1, "photos/2.png": 2, "photos/a/3.png": 3, "photos/b/3.png": 4,
       "photos/a/4.5.jpg": 5, "photos/6.png": 6, "photos/6.jpg": 7, "train/1.png": 8,
-      "train/2.png": 2, "train/9.png": 9,
+      "train/2.png": 2, "train/9.png": 9, "photos/000123.jpg": 10,
     ]
     for (name, content) in files { try folder.write(name, [content]) }
   }
 
-  private func read(_ table: String, at name: String = "labels.csv") throws
+  private func read(_ table: String, at name: String = "labels.csv", schema: String? = nil) throws
     -> [String: TaskSplit.Label]
   {
     let path = try folder.write(name, table)
+    let answer =
+      try schema.map { "schema: \(try folder.write("schema.json", $0))" } ?? "choices: [cat, dog]"
     let settings = try RunSettings.parse(
       """
       models: { teacher: { path: a }, student: { path: b } }
       data: { images: photos }
-      task: { prompt: Which?, choices: [cat, dog], labels: "\(path)" }
+      task: { prompt: Which?, \(answer), labels: "\(path)" }
       """, file: folder.path("cluster.yaml"))
     let images = folder.path("photos")
     let names = try FileManager.default.subpathsOfDirectory(atPath: images).filter {
@@ -63,6 +65,41 @@ struct LabelTableTests {
   func unambiguous() throws {
     let labels = try read("id,label\n2.png,cat\n4.5,dog\nb/3,cat\n9,dog\n", at: "train/labels.csv")
     #expect(Set(labels.keys) == ["2.png", "a/4.5.jpg", "b/3.png", folder.path("train/9.png")])
+  }
+
+  @Test("may have IDs that have lost their leading zeros")
+  func numbers() throws {
+    #expect(try Array(read("image_id,label\n123,cat\n").keys) == ["000123.jpg"])
+    #expect(try Array(read(#"{"id": 123, "label": "cat"}"#).keys) == ["000123.jpg"])
+  }
+
+  private static let tags = """
+    {"type": "object", "properties": {"tags": {"type": "array", "uniqueItems": true,
+      "items": {"enum": ["cat", "dog", "red fox", "black, white"]}}}}
+    """
+
+  @Test(
+    "may list tags in any common way",
+    arguments: [
+      ("cat dog", #""cat", "dog""#), ("Cat, dog", #""cat", "dog""#), ("cat", #""cat""#),
+      ("cat|red fox", #""cat", "red fox""#), ("red fox", #""red fox""#),
+      ("black, white;dog", #""black, white", "dog""#), ("['cat', 'dog']", #""cat", "dog""#),
+      (#"[""cat"", ""dog""]"#, #""cat", "dog""#), ("[]", ""),
+    ])
+  func tagLists(cell: String, expected: String) throws {
+    let labels = try read("image_name,tags\n1,\"\(cell)\"\n", schema: Self.tags)
+    #expect(labels["1.png"]?.text == #"{"tags": [\#(expected)]}"#)
+  }
+
+  @Test("may have a list of tags in JSON, and gets the allowed tags named for an unknown one")
+  func unknownTag() throws {
+    let labels = try read(#"{"image": "1.png", "labels": ["dog"]}"#, schema: Self.tags)
+    #expect(labels["1.png"]?.text == #"{"tags": ["dog"]}"#)
+    let error = #expect(throws: (any Error).self) {
+      try read("image,tags\n1.png,cat cow\n", schema: Self.tags)
+    }
+    let message = error.map { "\($0)" } ?? ""
+    #expect(message.contains("cat cow") && message.contains("cat, dog, red fox"), "\(message)")
   }
 
   @Test("from `comd label` has human labels only where it says so, or one was added")

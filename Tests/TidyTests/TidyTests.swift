@@ -89,6 +89,24 @@ struct TidyTests {
     }
   }
 
+  @Test("calls no function of libm whose rounding depends on the platform")
+  func portableMath() throws {
+    let names =
+      "exp2?|expm1|log(?:2|10|1p)?|pow|a?(?:sin|cos|tan)h?|atan2|erfc?|[lt]gamma|cbrt|hypot"
+    let call = try NSRegularExpression(
+      pattern: #"(?:^|[^\w.]|Glibc\.|Foundation\.)(?<!func )(\#(names))f?\("#)
+    for file in try Self.files("Sources") where !file.path.hasSuffix("/PortableMath.swift") {
+      let code = file.lines.map { $0.split(separator: "//", omittingEmptySubsequences: false)[0] }
+        .joined(separator: "\n")
+      for match in call.matches(in: code, range: NSRange(code.startIndex..., in: code)) {
+        let name = (code as NSString).substring(with: match.range(at: 1))
+        // The command line's `log` prints a line.
+        if name == "log", file.path.hasPrefix("Sources/CommandLine/") { continue }
+        Issue.record("\(file.path) calls \(name): use PortableMath")
+      }
+    }
+  }
+
   private static let impure = [
     "Task {", "Task.detached", "SystemRandomNumberGenerator", "ContinuousClock", "SuspendingClock",
   ]

@@ -6,12 +6,16 @@ labels many images with few requests to the teacher.
 `run`, `label`, `predict` and `report` run the `comd` command of the same name, and relay its
 progress to `sys.stderr`. Their keyword arguments are that command's options:
 `max_teacher_requests=500` is `--max-teacher-requests 500`.
+
+The package for other platforms than Linux has no program. There, `load` runs a classifier's ONNX
+file.
 """
 
 from comd._commands import label, predict, preview, report, run
 from comd._datasets import ExportedDataset, export_dataset
 from comd._errors import ComdError, DatasetError, ImageError, ImageWarning
 from comd._evaluation import ClassMetrics, Evaluation
+from comd._loading import load
 from comd._options import (
     EndpointOptions,
     InferenceOptions,
@@ -24,7 +28,6 @@ from comd._options import (
 )
 from comd._process import executable
 from comd._results import Labeling, Prediction, Report
-from comd._server import load
 from comd._student import Student
 
 __all__ = [

@@ -128,11 +128,7 @@ def label(
     """
     require_known(options, LabelOptions)
     file = Path(out).expanduser()
-    if file.suffix.lower() == ".csv":
-        raise ValueError(
-            "`out` is written as JSON Lines: use a name such as labels.jsonl, and get a table "
-            "from `pandas.DataFrame(result.predictions)`"
-        )
+    require_json_lines(file)
     folder = labeling_folder(file, images) if dir is None else Path(dir).expanduser()
     task = task_flags(prompt, choices, schema, folder)
     with training_inputs(images, labels, label_column, folder, options) as inputs:
@@ -171,6 +167,7 @@ def predict(
         DatasetError: the images are not those of `out`, or a dataset does not have one per row.
     """
     require_known(options, PredictOptions)
+    require_json_lines(out)
     with answers_file(out) as file, tempfile.TemporaryDirectory() as scratch:
         copy = Path(f"{file}.dataset")
         kind = kind_of(images)
@@ -194,6 +191,14 @@ def report(dir: StrPath = "runs/first") -> Report:
         ComdError: the folder has no run.
     """
     return Report(json.loads(call("report", "--json", *flags({"dir": dir}))))
+
+
+def require_json_lines(out: StrPath | None) -> None:
+    if out is not None and Path(out).suffix.lower() == ".csv":
+        raise ValueError(
+            "`out` is written as JSON Lines: use a name such as answers.jsonl, and get a table "
+            "from `pandas.DataFrame(predictions)`"
+        )
 
 
 @contextlib.contextmanager

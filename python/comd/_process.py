@@ -18,7 +18,7 @@ ERRORS_MAX = 20
 
 
 def executable() -> Path:
-    """Returns the wheel's program or, in a source checkout, the `comd` on `PATH`.
+    """Returns the wheel's program or, without one, the `comd` on `PATH`.
 
     Raises:
         FileNotFoundError: there is neither.
@@ -28,7 +28,10 @@ def executable() -> Path:
         return bundled
     if found := shutil.which("comd"):
         return Path(found)
-    raise FileNotFoundError("comd is not on PATH: install the wheel that `make wheel` builds")
+    raise FileNotFoundError(
+        "this needs the program comd, which is neither in this package nor on PATH. It runs on "
+        "Linux: see docs/install.md. Without it, `comd.load` takes the ONNX file of `comd export`"
+    )
 
 
 def call(*arguments: str) -> bytes:

@@ -4,26 +4,21 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import functools
 import json
-import multiprocessing
 import os
 import subprocess
 import threading
 import uuid
 import weakref
 from collections.abc import Iterable, Iterator
-from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
+from typing import IO, Any, NamedTuple, cast
 
 from comd._errors import ComdError, ImageError
-from comd._images import ImageInput, StrPath, file_content, name_of
-from comd._options import LoadOptions, flags, require_known
+from comd._images import ImageInput, file_content, name_of
+from comd._options import LoadOptions, flags
 from comd._process import ERRORS_MAX, failure, relay_log, start
 from comd._results import Prediction
-from comd._student import Student
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
+from comd._student import unpickled_backend
 
 # The number of images that are sent before their answers are read. It is enough for a full batch,
 # and less than the program accepts, so that neither side blocks the other.
@@ -33,18 +28,8 @@ IMAGE_BYTES_MAX = 1 << 30
 EXIT_TIMEOUT_SECONDS = 2
 
 
-def load(model: StrPath, **options: Unpack[LoadOptions]) -> Student:
-    """Loads a student, once for any number of calls.
-
-    Args:
-        model: the folder `student` of a run with a prompt, or its Hub ID.
-        **options: see `LoadOptions`, for example `threads`, `fallback` or `agreement`.
-
-    Raises:
-        ComdError: the options are invalid, or the model is not the student of a task.
-    """
-    require_known(options, LoadOptions)
-    path = os.path.expanduser(model)
+def server_backend(path: str, options: LoadOptions) -> ServerBackend:
+    """Starts the program on a student's folder or Hub ID."""
     arguments = ("serve", "--stdio", *flags(options), "--", path)
     working_folder = os.getcwd()
     server = Server(arguments, working_folder)
@@ -57,7 +42,7 @@ def load(model: StrPath, **options: Unpack[LoadOptions]) -> Student:
         choices=None if choices is None else tuple(choices),
         load_id=uuid.uuid4(),
     )
-    return Student(ServerBackend(source, server))
+    return ServerBackend(source, server)
 
 
 class Source(NamedTuple):
@@ -104,18 +89,7 @@ class ServerBackend:
             self.server.close()
 
     def __reduce__(self) -> tuple[object, ...]:
-        return unpickled_backend, (self.source,)
-
-
-def unpickled_backend(source: Source) -> ServerBackend:
-    is_worker = multiprocessing.parent_process() is not None
-    return worker_backend(source) if is_worker else ServerBackend(source)
-
-
-@functools.lru_cache(maxsize=1)
-def worker_backend(source: Source) -> ServerBackend:
-    """A pool pickles the student again for every task, so its worker keeps the latest backend."""
-    return ServerBackend(source)
+        return unpickled_backend, (ServerBackend, self.source)
 
 
 class Server:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sized
+import functools
+import multiprocessing
+from collections.abc import Callable, Iterable, Sized
 from typing import TYPE_CHECKING, Any, Protocol, overload
 
 from comd._errors import ImageError, warn_about_images
@@ -31,6 +33,18 @@ class Backend(Protocol):
         """Frees the model."""
 
 
+def unpickled_backend(make: Callable[[Any], Backend], source: object) -> Backend:
+    """Makes a backend from the hashable description that its pickle has."""
+    is_worker = multiprocessing.parent_process() is not None
+    return worker_backend(make, source) if is_worker else make(source)
+
+
+@functools.lru_cache(maxsize=1)
+def worker_backend(make: Callable[[Any], Backend], source: object) -> Backend:
+    """A pool pickles the student again for every task, so its worker keeps the latest backend."""
+    return make(source)
+
+
 class Student:
     """Answers the task that it was trained for, as `comd predict` does. `load` returns one.
 
@@ -47,7 +61,7 @@ class Student:
     loads it again.
 
     A student can be pickled, for example by `multiprocessing.Pool.map`. The pickle has the model's
-    path and the options, and not the weights. Each process loads the model at its first call.
+    path and the options, and not the weights. Each process loads the model once.
 
     Attributes:
         prompt: what is asked about every image.
@@ -78,7 +92,7 @@ class Student:
 
         Raises:
             ImageError: a single image cannot be read, or got no valid answer.
-            ComdError: the program has failed.
+            ComdError: the program or ONNX Runtime has failed.
             TypeError: something other than an image was given, or an array of another dtype.
             ValueError: an array has another shape.
         """

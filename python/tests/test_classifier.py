@@ -1,4 +1,4 @@
-"""Classifiers from Python, and their ONNX export with the code of docs/classifier.md."""
+"""Classifiers from Python, in the program and as ONNX files."""
 
 import json
 import os
@@ -17,11 +17,8 @@ ENCODER = "facebook/dinov2-small"
 
 
 def exported(student):
-    """Returns the documentation's function `classify`, for this student."""
     launcher.call("comd", "export", student, "--out", "student.onnx")
-    names = {}
-    exec(launcher.code_blocks("docs/classifier.md", "python"), names)
-    return names["classify"]
+    return comd.load("student.onnx")
 
 
 def is_hub_reachable():
@@ -48,8 +45,30 @@ class ClassifierTests(TaskTestCase):
         self.assertEqual(len(set(answers)), 4)
         with comd.load(report.student) as student:
             self.assertEqual([prediction.answer for prediction in student(files)], answers)
-        classify = exported(report.student)
-        self.assertEqual([classify(file)[0] for file in files], answers)
+        self.assertEqual(list(exported(report.student).predict(files)), answers)
+
+    @unittest.skipUnless(shutil.which("curl"), "curl is not installed")
+    def test_an_upload_gets_the_line_of_predict_and_a_bad_one_its_reason(self):
+        student = comd.run(**CLASSIFIER_TASK).student
+        expected = json.loads(launcher.call("comd", "predict", student, "photos/000.png").stdout)
+        del expected["image"], expected["digest"]
+        with launcher.Run(shutil.which("comd"), ".") as processes:
+
+            def upload(url, *options):
+                command = ["curl", "--silent", url.replace("/v1", "/predict"), *options]
+                return json.loads(launcher.call(*command).stdout)
+
+            url = processes.serve(student)
+            self.assertEqual(upload(url, "-F", "image=@photos/000.png"), expected)
+            self.assertEqual(upload(url, "--data-binary", "@photos/000.png"), expected)
+            for form, reason in [("a=@labels.csv", "JPEG"), ("a=photos/000.png", "no file")]:
+                error = upload(url, "-F", form)["error"]
+                self.assertEqual(error["code"], 400)
+                self.assertIn(reason, error["message"])
+            processes.kill("server")
+            Path("server.log").unlink()
+            error = upload(processes.serve("teacher"), "-F", "image=@photos/000.png")["error"]
+            self.assertIn("no task of its own", error["message"])
 
     @unittest.skipUnless(os.environ.get("COMD_DATA_DIR"), "COMD_DATA_DIR is not set")
     def test_the_smallest_default_encoder_learns_imagenette_from_200_images(self):
@@ -76,8 +95,7 @@ class ClassifierTests(TaskTestCase):
             return statistics.mean(a == b for a, b in zip(found, others, strict=True))
 
         accuracy = agreement(test[file] for file in files)
-        classify = exported(report.student)
-        same = agreement(classify(file)[0] for file in files)
+        same = agreement(exported(report.student).predict(files))
         # 0.953 and 0.997 in w8a8. The margins are for processors with another default precision.
         self.assertGreaterEqual(accuracy, 0.93)
         self.assertGreaterEqual(same, 0.98)

@@ -63,7 +63,7 @@ class CommandTests(TaskTestCase):
         student = comd.run(**TASK).student
         with self.assertRaisesRegex(comd.ComdError, "its model is runs/first/student"):
             comd.predict("runs/first", "new-photos", out="a.jsonl")
-        with self.assertRaisesRegex(comd.ComdError, "JSON Lines"):
+        with self.assertRaisesRegex(ValueError, "JSON Lines"):
             comd.predict(student, "new-photos", out="a.csv")
         with self.assertRaisesRegex(comd.ComdError, r"0\.001.*now.*0\.002"):
             comd.run(**TASK | {"learning_rate": 2e-3})

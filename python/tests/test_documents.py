@@ -1,5 +1,6 @@
 """Runs the commands of README and the tutorial, with the `comd` on PATH and its built-in models."""
 
+import csv
 import json
 import shutil
 import sys
@@ -49,6 +50,37 @@ class DocumentTests(unittest.TestCase):
         launcher.call(sys.executable, "-c", python, cwd=self.folder)
         self.assertEqual(len((self.folder / "labels.jsonl").read_text().splitlines()), 200)
         self.assertEqual(self.answers("from-python.jsonl"), self.answers("materials.jsonl"))
+
+    @unittest.skipUnless(shutil.which("ffmpeg"), "ffmpeg is not installed: run `make test-tools`")
+    def test_the_guide_to_video_labels_each_second_of_each_video(self):
+        launcher.call("comd", "shapes", "tutorial", "--out", self.folder)
+        (self.folder / "videos").mkdir()
+        # Each video shows 20 consecutive images of the tutorial, for one second each.
+        starts = {f"videos/clip {number}.mp4": 20 * number for number in range(5)} | {
+            "new.mp4": 100
+        }
+        for video, start in starts.items():
+            source = ["-framerate", 1, "-start_number", start, "-i", "photos/%03d.png"]
+            output = ["-r", 10, "-t", 20, "-crf", 0, video]
+            launcher.call("ffmpeg", "-nostdin", *source, *output, cwd=self.folder)
+        commands = launcher.code_blocks("docs/video.md", "sh")
+        for real, built_in in {
+            "http://gpu-box:8000/v1": "teacher --student teacher:48",
+            "Which material is this?": PROMPT,
+            "glass,paper,metal": ",".join(CHOICES),
+        }.items():
+            self.assertIn(real, commands)
+            commands = commands.replace(real, built_in)
+        self.processes.shell(commands)
+
+        def rows(name):
+            return list(csv.DictReader((self.folder / name).read_text().splitlines()))
+
+        frames = [f"clip {number}/{second:06}.jpg" for number in range(5) for second in range(20)]
+        self.assertEqual([row["image"] for row in rows("frames.csv")], frames)
+        found = [row["answer"] for row in rows("frames.csv") + rows("new.csv")]
+        labels = [row["label"] for row in rows("labels.csv")]
+        self.assertGreater(sum(a == b for a, b in zip(found, labels, strict=True)), 100)
 
     def test_the_references_are_those_of_this_program(self):
         script = launcher.TOP / "scripts/references.py"

@@ -23,8 +23,8 @@ def options_of(command):
 
 class OptionTests(unittest.TestCase):
     def test_the_keywords_are_the_options_of_the_commands(self):
-        not_options = {"model", "images", "label_column", "options"}
-        not_keywords = {"help", "version", "json", "images", "no_calibration"}
+        not_options = {"model", "images", "label_column", "options", "providers", "cpu_fallback"}
+        not_keywords = {"help", "version", "json", "images", "no_calibration", "format"}
         for function, declaration, command, unavailable in [
             (comd.run, comd.RunOptions, "run", {"preview"}),
             (comd.preview, comd.RunOptions, "run", {"preview"}),

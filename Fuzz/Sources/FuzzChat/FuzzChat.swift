@@ -18,6 +18,8 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   } catch {
     precondition(error is ChatProblem, "an error that no client understands")
   }
+  let upload = try? uploadedImage(in: data, contentType: "multipart/form-data; boundary=a")
+  precondition(upload?.isEmpty != true, "an upload without an image")
   let forms = [
     ReplyForm.text, .scores(lead: ""), .preference(lead: ""), .choice(["A", "B"], lead: ""),
   ]

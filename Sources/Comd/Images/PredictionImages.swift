@@ -8,7 +8,9 @@ extension PredictionPlan.Request {
   func pixelMapping(for card: TaskCard?) -> PixelMapping {
     let known = files.flatMap { PixelMapping(ofPredictions: $0.out) } ?? card?.pixelMapping
     if let known { return imageOptions.applied(to: known) }
-    let profiles = files.map { FolderSample(of: $0.images).profiles().map(\.value) }
+    let profiles = files.map {
+      FolderSample(of: $0.images.root, members: $0.images.members).profiles().map(\.value)
+    }
     return imageOptions.applied(to: PixelMapping(fitting: profiles ?? []))
   }
 }

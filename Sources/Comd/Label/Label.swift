@@ -14,7 +14,8 @@ public import ComdTasks
 ///
 /// - Parameters:
 ///   - options: the task, which needs a `prompt`.
-///   - output: the file to write, as JSON Lines, or as CSV if its name ends in `.csv`.
+///   - output: the file to write, or the folder for class folders.
+///   - format: nil for JSON Lines, or for CSV if the output's name ends in `.csv`.
 ///   - agreement: the fraction of the images on which the teacher has to agree, at 90 % confidence.
 ///   - recall: for rare choices, the fraction of their images that has to be found.
 ///   - folder: the run's folder; nil for one beside `output` whose name ends in `.run`.
@@ -26,7 +27,8 @@ public import ComdTasks
 /// - Throws: `invalidInput`, also if `output` has been edited. `stopped` if the task is cancelled.
 @discardableResult
 public func label(
-  _ options: RunOptions, to output: String, agreement: Double = Verdict.fallbackAgreement,
+  _ options: RunOptions, to output: String, format: OutputFormat? = nil,
+  agreement: Double = Verdict.fallbackAgreement,
   recall: [String: Double] = [:], folder: String? = nil, resultsFrom: String? = nil,
   workers: Int = 1, threads: Int = defaultThreads(), onEvent: @escaping EventHandler = { _ in }
 ) async throws(ComdError) -> LabelSummary {
@@ -39,7 +41,8 @@ public func label(
       let folder = try Labeling.runFolder(named: folder, images: options.images, out: output)
       try requirePrivate(runFolder: folder, reporter)
       return try Labeling(
-        options, targets: targets, folder: folder, resultsFrom: resultsFrom, out: output, reporter)
+        options, targets: targets, folder: folder, resultsFrom: resultsFrom, out: output,
+        format: format, reporter)
     }
     try labeling.run.requireModelAsTeacher()
     return try await labeling.label(

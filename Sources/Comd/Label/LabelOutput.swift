@@ -9,11 +9,10 @@ struct LabelOutput {
   /// The images about which a reviewer has rejected both answers without giving the right one.
   let rejected: Set<ContentID>
   /// A human teacher's answers are human labels, also for a run that reads the file as `--labels`.
-  let teacherSource: LabelFile.Source
+  let teacherSource: AnswerLine.Source
 
   /// Passes on a line for each image.
-  func write(counting summary: inout LabelSummary, _ append: (LabelFile.Line) throws -> Void) throws
-  {
+  func write(counting summary: inout LabelSummary, _ append: (AnswerLine) throws -> Void) throws {
     let drawn = certification.drawnImages
     let hasClasses = task.heads != nil
     for index in 0..<lines.count {
@@ -40,10 +39,10 @@ struct LabelOutput {
   }
 
   private func line(about index: Int, _ answer: FolderCertification.FinalAnswer) throws
-    -> LabelFile.Line
+    -> AnswerLine
   {
     let predicted = try lines[index]
-    var line = LabelFile.Line(
+    var line = AnswerLine(
       image: predicted.image, answer: answer.text.map(task.value(of:)) ?? .null, confidence: 1,
       source: .student, digest: predicted.digest)
     switch answer {

@@ -51,19 +51,19 @@ public struct LabelSummary: Codable, Sendable {
   /// Sentences about the lines that are marked, and the files that have none.
   private var caveats: [String] {
     var sentences: [String] = []
-    if let count = marks[LabelFile.Mark.truncated.rawValue] {
+    if let count = marks[AnswerLine.Mark.truncated.rawValue] {
       sentences.append(
         "\(grouped(count)) answers end at the token limit, and are marked `truncated`: see "
           + "--max-new-tokens.")
     }
-    if let count = marks[LabelFile.Mark.unanswered.rawValue] {
+    if let count = marks[AnswerLine.Mark.unanswered.rawValue] {
       let cause =
         hasHumanTeacher == true ? "You could not tell on" : "The teacher gave no valid answer about"
       sentences.append(
         "\(cause) \(grouped(count)) images. They have the student's answer, and are marked "
           + "`unanswered`.")
     }
-    if let count = marks[LabelFile.Mark.rejected.rawValue] {
+    if let count = marks[AnswerLine.Mark.rejected.rawValue] {
       sentences.append(
         "The review found \(grouped(count)) answers wrong without correcting them. They are marked "
           + "`rejected`.")
@@ -96,7 +96,7 @@ public struct LabelSummary: Codable, Sendable {
   }
 
   private var sourcesText: String {
-    let origins: KeyValuePairs<LabelFile.Source, String> = [
+    let origins: KeyValuePairs<AnswerLine.Source, String> = [
       .student: "the student", .teacher: "the teacher", .human: "your labels",
     ]
     let counts = origins.compactMap { source, origin in

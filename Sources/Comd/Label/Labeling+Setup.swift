@@ -13,10 +13,12 @@ extension Labeling {
   /// - Parameter folder: see `runFolder`.
   package init(
     _ options: RunOptions, targets: CertificateTargets, folder: String, resultsFrom: String?,
-    out: String, _ reporter: Reporter
+    out: String, format: OutputFormat? = nil, _ reporter: Reporter
   ) throws {
     try Self.requireValid(targets, for: options)
-    self.out = try LabelFile(out)
+    self.out = try AnswerOutput(
+      out, OutputFormat(format, out: out), images: ImageInputs(folder: options.images),
+      choices: options.choices)
     self.targets = targets
     var options = options
     options.goal = .labeling(agreement: targets.agreement)
@@ -42,6 +44,9 @@ extension Labeling {
     let folder = named ?? defaultRunFolder(beside: out, images: images)
     if isListed(absolutePath(folder), among: images) {
       throw ComdError.invalidInput("--dir is inside of --images: name another folder")
+    }
+    if (absolutePath(folder) + "/").hasPrefix(absolutePath(out) + "/") {
+      throw ComdError.invalidInput("the run's folder is inside of --out: name another with --dir")
     }
     return folder
   }

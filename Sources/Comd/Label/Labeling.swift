@@ -15,7 +15,7 @@ package struct Labeling: Sendable {
   package let run: Run
   let teacher: Teacher
   let targets: CertificateTargets
-  let out: LabelFile
+  let out: AnswerOutput
 
   /// Trains a student, predicts the folder with it, certifies its answers, and writes the file.
   ///
@@ -69,7 +69,8 @@ package struct Labeling: Sendable {
     // Images that were added since the last call get their own certificate, so they are checked by
     // themselves.
     plan.refusesBlankImages = run.settings.task?.imageOptions.allowsBlankImages != true
-    return try await plan.predict(folder: images, to: files.studentAnswers, on: placement)
+    return try await plan.predict(
+      ImageInputs(folder: images), to: files.studentAnswers, on: placement)
   }
 
   /// Step 3, which ends when the certificates hold or a limit is reached.
@@ -112,7 +113,7 @@ package struct Labeling: Sendable {
       certification: certification, lines: state.studentLines, task: state.task,
       rejected: state.review.rejectedImages,
       teacherSource: run.humanTeacher == nil ? .teacher : .human)
-    try out.replace(images: images) { try output.write(counting: &summary, $0) }
+    try out.replace(run.reporter) { try output.write(counting: &summary, $0) }
     try state.addCosts(to: &summary)
     try files.saveSummary(summary)
     return summary

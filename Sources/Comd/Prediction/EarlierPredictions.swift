@@ -25,7 +25,8 @@ struct EarlierPredictions {
     var isReplaced: Bool
   }
 
-  private let folder: String
+  private let images: ImageInputs
+  private var folder: String { images.root }
   private let file: PredictionFile
   /// The images of the folder that have no line yet.
   private let unanswered: NameQueue
@@ -39,10 +40,10 @@ struct EarlierPredictions {
   ///
   /// - Returns: the number of those images.
   static func reconcile(
-    _ file: inout PredictionFile, with folder: String, unanswered: NameQueue,
+    _ file: inout PredictionFile, with images: ImageInputs, unanswered: NameQueue,
     deleted: DeletedImages, now: Date = .now, _ reporter: Reporter
   ) throws -> Int {
-    var earlier = Self(folder: folder, file: file, unanswered: unanswered, reporter: reporter)
+    var earlier = Self(images: images, file: file, unanswered: unanswered, reporter: reporter)
     let verified = try earlier.checkLines(now: now)
     try earlier.followMovedImages()
     earlier.settleOrphans(deleted)
@@ -66,6 +67,8 @@ struct EarlierPredictions {
       progress.update(count)
       let digest = members.digest
       let status = FileStatus(folder + "/" + name)
+      // An earlier call may have had other inputs, whose lines stay as they are.
+      if status != nil, !images.contains(name) { return }
       let isListed = try unanswered.remove(name)
       let isKnown = count <= untouched.count
       // A line without a digest is from comd 1.x, or from the user.

@@ -47,20 +47,22 @@ struct FolderPrediction: Sendable {
   let missing: Int
   /// Entries of the folder that are not images.
   let unlisted: Int
+  /// Whether the answers end up elsewhere, so that the file is not worth naming.
+  var isTemporary = false
   private let reporter: Reporter
 
   /// - Parameters:
   ///   - settings: see `PredictionFile`.
   ///   - scratch: a folder for temporary files.
   init(
-    of folder: String, to out: String, settings: [String: String],
+    of images: ImageInputs, to out: String, settings: [String: String],
     deleted: EarlierPredictions.DeletedImages, scratch: String, _ reporter: Reporter
   ) throws {
     let names = try NameQueue(path: scratch + "/names.sqlite")
     let progress = reporter.progress("listing", unit: "images", total: nil)
     var listed = 0
     var failure = StoreError?.none
-    let listing = try ImageListing(folder: folder) { name in
+    let listing = try ImageListing(folder: images.root, members: images.members) { name in
       do throws(StoreError) { try names.insert(name.text) } catch { failure = error }
       listed += 1
       progress.update(listed)
@@ -70,10 +72,10 @@ struct FolderPrediction: Sendable {
     for warning in listing.warnings { reporter.warning("\(warning)") }
     var file = try PredictionFile(out, settings: settings)
     answered = try EarlierPredictions.reconcile(
-      &file, with: folder, unanswered: names, deleted: deleted, reporter)
+      &file, with: images, unanswered: names, deleted: deleted, reporter)
     if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
     self.file = file
-    self.folder = folder
+    folder = images.root
     self.out = out
     self.names = names
     self.reporter = reporter
@@ -166,8 +168,9 @@ struct FolderPrediction: Sendable {
     }
     let teacher = hasFallback ? ", \(tally.fromTeacher) of them the teacher's" : ""
     let skipped = tally.skipped.images
+    let place = isTemporary ? "" : " to \(out)"
     reporter.info(
-      "wrote \(tally.images - skipped) answers to \(out)\(teacher); skipped \(skipped) images"
+      "wrote \(tally.images - skipped) answers\(place)\(teacher); skipped \(skipped) images"
         + (unlisted > 0 ? " and \(unlisted) other files" : ""))
   }
 }

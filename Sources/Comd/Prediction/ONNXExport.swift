@@ -9,11 +9,15 @@ import ComdTasks
 import ComdTransformer
 import ComdWireFormat
 
-/// Writes a classifier as an ONNX file in f32, whose metadata describes the input and the outputs.
+/// Writes a classifier as an ONNX file in f32, with its preprocessing.
 ///
-/// - Returns: that metadata.
+/// The file's metadata has everything else that `comd.load` needs in Python; docs/onnx.md lists it.
+///
+/// - Parameter resizes: whether the graph takes images of any size.
+/// - Returns: the metadata.
 /// - Throws: `ComdError.invalidInput` if the student is not a classifier.
-package func exportONNX(of student: String, to file: String, _ reporter: Reporter) throws
+package func exportONNX(of student: String, to file: String, resizes: Bool, _ reporter: Reporter)
+  throws
   -> [String: String]
 {
   let path = try ModelSource.path(of: student, reporter)
@@ -31,6 +35,11 @@ package func exportONNX(of student: String, to file: String, _ reporter: Reporte
   guard weightBytes < 2_000_000_000, let processor = model.imageProcessor else {
     throw ComdError.invalidInput("\(student) exceeds the 2 GB of an ONNX file")
   }
+  guard processor.filter == .bicubic, !processor.pads, !processor.trims else {
+    throw ComdError.invalidInput(
+      "\(student)/preprocessor_config.json has been edited: an exported classifier stretches its "
+        + "images with the bicubic filter. Copy the file from the student's run again")
+  }
   var outputs: [String] = []
   for head in heads.heads {
     // A field's name may contain a dot, and so equal the path of another.
@@ -40,29 +49,31 @@ package func exportONNX(of student: String, to file: String, _ reporter: Reporte
   let labels = zip(outputs, heads.heads).map {
     ($0, JSONValue.array($1.labels.map { .string($0) }))
   }
-  let side = config.encoder.imageSize
-  let normalization = processor.normalization
   let compute = try InferenceOptions().compute()
   let served = try Model.load(path, for: .generation(card.precision, on: compute))
-  var graph = model.onnxGraph(outputs: outputs, served: served, on: compute)
-  graph.metadata = [
-    "prompt": task.prompt,
-    "labels": String(decoding: JSONValue.members(labels).encoded(indented: false), as: UTF8.self),
-    "image_size": "\(side)", "rescale_factor": "\(processor.rescaleFactor ?? 1)",
-    "image_mean": "\(normalization?.mean ?? [0, 0, 0])",
-    "image_std": "\(normalization?.deviation ?? [1, 1, 1])",
-    "preprocessing":
-      "With Pillow: draft to image_size, exif_transpose, convert to RGB, and resize to a square of "
-      + "image_size (bicubic). Then (pixels * rescale_factor - image_mean) / image_std, as NCHW.",
-  ]
+  var graph = model.onnxGraph(outputs: outputs, resizes: resizes, served: served, on: compute)
+  let scaling = PlattScaling(card.validation)
   let mapping = processor.pixelMapping
+  let side = config.encoder.imageSize
+  let size =
+    resizes ? "of any size" : "resized to \(side) × \(side) with Pillow's bicubic filter"
+  graph.metadata = [
+    "comd_format": "1",
+    "input": "Upright RGB pixels in uint8, (batch, height, width, 3), \(size).",
+    "image_size": "\(side)", "pixel_range": mapping.range.description,
+    "alpha": mapping.alpha.rawValue, "prompt": task.prompt, "labels": text(.members(labels)),
+    "answer_type": task.choices == nil ? "json" : "choice", "answer": text(heads.layout),
+    "calibration": text(["slope": .number(scaling.slope), "offset": .number(scaling.offset)]),
+  ]
   if mapping != .standard {
-    graph.metadata["pixel_range"] = mapping.range.description
-    graph.metadata["alpha"] = mapping.alpha.rawValue
     graph.metadata["decoding"] =
       mapping.sentences.joined(separator: " ")
-      + " Do this before the preprocessing; the student's README.md has the code."
+      + " `comd.load` does this; for other programs, the student's README.md has the code."
   }
   try write(Data(encode(graph)), toFile: file)
   return graph.metadata
+}
+
+private func text(_ value: JSONValue) -> String {
+  String(decoding: value.encoded(indented: false), as: UTF8.self)
 }

@@ -97,8 +97,15 @@ struct PredictionFile: Sendable {
   ///
   /// - Throws: also `ComdError.invalidInput` for a line that is not a prediction.
   func forEachPrediction(_ visit: (_ line: Int, _ image: String, JSONValue) throws -> Void) throws {
-    try Self.forEachLine(of: path) { number, line, _ in
-      if let (image, members) = Self.prediction(in: line) {
+    try Self.forEachPrediction(in: path, visit)
+  }
+
+  /// The same for a file that is not open.
+  static func forEachPrediction(
+    in path: String, _ visit: (_ line: Int, _ image: String, JSONValue) throws -> Void
+  ) throws {
+    try forEachLine(of: path) { number, line, _ in
+      if let (image, members) = prediction(in: line) {
         try visit(number, image, members)
       } else if !line.allSatisfy({ $0 == UInt8(ascii: "\r") }) {
         throw ComdError.invalidInput("\(path):\(number): not a prediction; remove the line")

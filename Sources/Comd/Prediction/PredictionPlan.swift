@@ -29,8 +29,9 @@ package struct PredictionPlan: Sendable {
     /// Nil for the model's own.
     package var chatTemplate: String?
     package var imageOptions = ImageOptions()
-    /// The folder and the output, if they are known. They may decide how images are read.
-    package var files: (images: String, out: String)?
+    /// The images and the file of predictions, if they are known. They may decide how images are
+    /// read.
+    package var files: (images: ImageInputs, out: String)?
 
     package init() {}
   }
@@ -50,7 +51,7 @@ package struct PredictionPlan: Sendable {
 
   private let model: Model
   private let identity: Digest
-  private let task: ImageTask
+  let task: ImageTask
   /// Nil unless the model is a student, and is asked its own task.
   private let card: TaskCard?
   private let prompt: TaskPrompt
@@ -61,7 +62,7 @@ package struct PredictionPlan: Sendable {
   var refusesBlankImages: Bool
   private let compute: Compute
   private let fallback: (options: Fallback, teacher: FallbackTeacher)?
-  private let reporter: Reporter
+  let reporter: Reporter
   /// Whether an image gets a line even if the reply about it is invalid.
   var keepsInvalid = false
   var deletedImages = EarlierPredictions.DeletedImages.keepLines
@@ -143,9 +144,13 @@ package struct PredictionPlan: Sendable {
       keepsInvalid: keepsInvalid, reporter)
   }
 
-  /// Appends a line to `out` for each image of the folder that it does not have yet.
+  /// Appends a line to `out` for each image that it does not have yet.
+  ///
+  /// - Parameter isTemporary: whether the caller deletes `out`, so that messages do not name it.
   @discardableResult
-  package func predict(folder images: String, to out: String, on placement: Placement) async throws
+  package func predict(
+    _ images: ImageInputs, to out: String, isTemporary: Bool = false, on placement: Placement
+  ) async throws
     -> SkippedFiles
   {
     if let kept = fallback?.options.answersFile, resolved(kept) == resolved(out) {
@@ -154,9 +159,11 @@ package struct PredictionPlan: Sendable {
     let scratchFolder = try ScratchFolder(for: "predict")
     defer { scratchFolder.remove() }
     let scratch = scratchFolder.path
-    let folder = try FolderPrediction(
-      of: images, to: out, settings: settings(images), deleted: deletedImages, scratch: scratch,
+    var folder = try FolderPrediction(
+      of: images, to: out, settings: settings(images.root), deleted: deletedImages,
+      scratch: scratch,
       reporter)
+    folder.isTemporary = isTemporary
     if folder.missing == 0 { return SkippedFiles(otherFiles: folder.unlisted) }
     if refusesBlankImages { try folder.sampleOfMissing().requireContent(pixelMapping, reporter) }
     switch (model, placement) {
@@ -166,7 +173,7 @@ package struct PredictionPlan: Sendable {
         requestsMax: maxRequests)
       let client = try budget.client(of: endpoint) { reporter.warning($0) }
       let backend = budget.backend(client, as: .teacher)
-      let skipped = try await backend.watching(client, reporter) {
+      let skipped = try await backend.watching(client, reporter) { [folder] in
         try await folder.run(predictor(on: backend), samplesFirst: true)
       }
       await backend.reportCost(at: endpoint.price, reporter)

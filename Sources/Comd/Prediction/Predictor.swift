@@ -48,14 +48,14 @@ public struct Prediction: Hashable, Sendable {
     probabilities = Dictionary(byChoice, uniquingKeysWith: { _, last in last })
   }
 
-  /// Its line in a file of predictions.
-  package func json(image: String, _ task: ImageTask) -> JSONValue {
+  /// Its line in a file of predictions or, without the name of an image, the reply to an upload.
+  package func json(image: String?, _ task: ImageTask) -> JSONValue {
     let number = JSONValue.probability
     let choices = (task.choices?.names ?? []).compactMap { name in
       probabilities[name].map { (name, number($0)) }
     }
     let members: [(String, JSONValue?)] = [
-      ("image", .string(image)), ("answer", task.value(of: answer)),
+      ("image", image.map(JSONValue.string)), ("answer", task.value(of: answer)),
       ("confidence", confidence.map(number)), ("source", .string(source.rawValue)),
       ("fallback", fallback.map { .string($0.rawValue) }),
       ("probabilities", choices.isEmpty ? nil : .members(choices)),
@@ -70,8 +70,8 @@ extension JSONValue {
   /// A number from 0 to 1 as `%.4g` prints it, but without the slow `String(format:)`.
   static func probability(_ value: Double) -> JSONValue {
     guard value > 1e-300, value < 0.99995 else { return .literal(value > 0.5 ? "1" : "0") }
-    var exponent = Int(log10(value).rounded(.down))
-    let withFourDigits = value * pow(10, Double(3 - exponent))
+    var exponent = Int(PortableMath.log10(value).rounded(.down))
+    let withFourDigits = value * PortableMath.pow(10, integer: 3 - exponent)
     var digits = Int(withFourDigits.rounded(.toNearestOrEven))
     // Rounding may carry into a fifth digit.
     if digits >= 10_000 { exponent += 1 }

@@ -1,3 +1,4 @@
+import ComdModelTypes
 import Foundation
 
 /// A line of a chart, with a point for each available value.
@@ -47,11 +48,14 @@ func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double
   // The axis extends beyond the slowest and the fastest point by this factor.
   let padding = 1.2
   func x(_ speed: Double) -> Double {
-    let fraction = log(padding * speed / left) / log(padding * padding * right / left)
+    let fraction =
+      PortableMath.log(padding * speed / left) / PortableMath.log(padding * padding * right / left)
     return frame.left + fraction * frame.plotWidth
   }
   var body = frame.draw(lines, x: x)
-  let roundSpeeds = (-2...8).flatMap { power in [1, 2, 5].map { $0 * pow(10, Double(power)) } }
+  let roundSpeeds = (-2...8).flatMap { power in
+    [1, 2, 5].map { $0 * PortableMath.pow(10, integer: power) }
+  }
   for speed in roundSpeeds where (left / padding...right * padding).contains(speed) {
     body += frame.label(String(format: "%g", speed), x: x(speed))
   }
@@ -160,7 +164,7 @@ func wholePercent(_ share: Double) -> String { String(format: "%.0f %%", 100 * s
 /// The smallest of 1, 2, 2.5 and 5 times a power of ten that is not below the value.
 private func roundedUp(_ value: Double) -> Double {
   guard value > 0, value.isFinite else { return 1 }
-  let power = pow(10, log10(value).rounded(.down))
+  let power = PortableMath.pow(10, integer: Int(PortableMath.log10(value).rounded(.down)))
   return [1, 2, 2.5, 5, 10].map { $0 * power }.first { $0 >= value * (1 - 1e-9) } ?? 10 * power
 }
 

@@ -7,11 +7,12 @@ struct TemporaryFile: ~Copyable {
   private let handle: FileHandle
 
   init(path: String) throws {
-    self.path = path
     guard FileManager.default.createFile(atPath: path, contents: nil) else {
       throw CocoaError(.fileWriteUnknown, userInfo: [NSFilePathErrorKey: path])
     }
-    handle = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
+    let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
+    self.path = path
+    self.handle = handle
   }
 
   /// Opens an existing file for appending.

@@ -1,4 +1,4 @@
-/// A model as ONNX describes it. All values are f32, apart from constants of integers.
+/// A model as ONNX describes it. Its inputs are uint8, and its outputs are f32.
 ///
 /// - Source: ONNX, "Open Neural Network Exchange Intermediate Representation", and its operators.
 public struct ONNXGraph: Sendable {
@@ -6,6 +6,7 @@ public struct ONNXGraph: Sendable {
     case integer(Int)
     case integers([Int])
     case float(Float)
+    case text(String)
   }
 
   public struct Node: Sendable {
@@ -20,11 +21,24 @@ public struct ONNXGraph: Sendable {
     case integers([Int])
   }
 
-  /// A graph's input or output. Its first axis is the batch, and is not part of `shape`.
-  public typealias Port = (name: String, shape: [Int])
+  /// The element types that the graph uses, with ONNX's numbers.
+  public enum DataType: Int, Sendable {
+    case float = 1
+    case uint8 = 2
+    case int64 = 7
+  }
 
-  /// The version of the operators: the first with `LayerNormalization`.
-  public static let opset = 17
+  public enum Axis: Sendable {
+    case fixed(Int)
+    /// An axis of any length, with its name.
+    case dynamic(String)
+  }
+
+  /// A graph's input or output.
+  public typealias Port = (name: String, shape: [Axis])
+
+  /// The version of the operators: the first in which `Resize` has antialiasing.
+  public static let opset = 18
 
   public var inputs: [Port] = []
   public var outputs: [Port] = []

@@ -1,4 +1,4 @@
-import ComdJSON
+public import ComdJSON
 
 /// Answers as classes: what the heads of a classifier mean.
 ///
@@ -97,6 +97,32 @@ public struct ClassHeads: Hashable, Sendable {
       values(of: other).map { $0.filter { $0 != Array("null".utf8) } + [Array("null".utf8)] }
     default: nil
     }
+  }
+
+  /// How the heads make up an answer, for programs that read the heads without the schema.
+  ///
+  /// A part of an answer has one of three forms, and the parts take the heads in their order:
+  /// - `{"one_of": [values]}` is one head, whose classes are the values.
+  /// - `{"subset": [values], "min": 0, "max": 2}` is a head for each value: absent, then present.
+  /// - `{"fields": {name: part}}` is an object.
+  public var layout: JSONValue {
+    func parsed(_ values: [[UInt8]]) -> JSONValue {
+      .array(values.map { (try? JSONParser.parse($0, .strict)) ?? .null })
+    }
+    func layout(of part: Part) -> JSONValue {
+      switch part {
+      case .choice: ["one_of": .array(heads[0].labels.map(JSONValue.string))]
+      case .oneOf(let values): ["one_of": parsed(values)]
+      case .subset(let values, let count):
+        [
+          "subset": parsed(values), "min": .integer(Int64(count.lowerBound)),
+          "max": .integer(Int64(min(count.upperBound, values.count))),
+        ]
+      case .object(let members):
+        ["fields": .members(members.map { ($0.property.name, layout(of: $0.part)) })]
+      }
+    }
+    return layout(of: root)
   }
 
   /// The class of each head; nil unless the answer is a choice or a document of the schema.

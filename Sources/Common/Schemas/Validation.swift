@@ -77,7 +77,8 @@ extension JSONSchema {
   private func written(_ value: JSONValue) -> [UInt8]? {
     func list(_ opening: String, _ items: [[UInt8]?], _ closing: String) -> [UInt8]? {
       if items.contains(nil) { return nil }
-      return opening.utf8 + Array(items.compactMap(\.self).joined(separator: comma)) + closing.utf8
+      let body = Array(items.compactMap(\.self).joined(separator: comma))
+      return Array(opening.utf8) + body + Array(closing.utf8)
     }
     let any = JSONSchema.any(depth: 0)
     switch (self, value) {

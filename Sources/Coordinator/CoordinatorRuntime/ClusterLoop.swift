@@ -250,7 +250,8 @@ package actor ClusterLoop: WorkerHost {
       } else {
         if case .openStep(let plan) = message {
           let step = "\(plan.training) step \(plan.step), attempt \(plan.attempt)"
-          log.trace("\(step) opened for \(worker)")
+          let ranks = plan.rankOwners.count { plan.members[$0].worker == worker }
+          log.trace("\(step) opened for \(worker), which computes \(ranks) ranks")
         }
         connections.send(message, to: worker)
       }

@@ -178,8 +178,8 @@ static double squares(const float *x, size_t count) {
     d16 value = __builtin_convertvector(load16(x + i, n), d16);
     sum = __builtin_elementwise_fma(value, value, sum);
   }
-  __attribute__((ext_vector_type(8))) double a = sum.lo + sum.hi;
-  __attribute__((ext_vector_type(4))) double b = a.lo + a.hi;
-  __attribute__((ext_vector_type(2))) double c = b.lo + b.hi;
+  const __auto_type a = sum.lo + sum.hi;
+  const __auto_type b = a.lo + a.hi;
+  const __auto_type c = b.lo + b.hi;
   return c.x + c.y;
 }

@@ -12,7 +12,7 @@ enum {
   /// Keys in a block.
   KEYS_TOGETHER = CK_W8A8_BLOCK,
   /// Keys, or channels of the values, in a register tile.
-  LANE_ROWS = WIDTH == 16 ? 8 : 4,
+  LANE_ROWS = W8A8_ROWS >= 8 ? 8 : 4,
 };
 
 /// The quantized keys and values of one head.

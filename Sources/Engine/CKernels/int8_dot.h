@@ -6,6 +6,8 @@
 //   DOT_VNNI    AVX-512 VNNI
 //   DOT_AVX512  AVX-512 BW
 //   DOT_AVX2
+//   DOT_SDOT    the dot product instructions of Armv8.2
+//   NEON        otherwise, the widening multiplications of Armv8.0
 #if defined(DOT_VNNI)
 typedef vi ready_quad;
 
@@ -72,10 +74,19 @@ INLINE ready_quad int8_ready(vi quad, const int bits) {
 
 INLINE vi dot4(vi sum, ready_quad quad, vi a, const int bits) {
   (void)bits;
+#if defined(DOT_SDOT)
+  return (vi)vdotq_s32((int32x4_t)sum, (int8x16_t)quad, (int8x16_t)a);
+#elif defined(NEON)
+  // Pairs of products fit 16 bits: at most 2 · 128 · 127.
+  const int16x8_t low = vmull_s8(vget_low_s8((int8x16_t)quad), vget_low_s8((int8x16_t)a));
+  const int16x8_t high = vmull_high_s8((int8x16_t)quad, (int8x16_t)a);
+  return (vi)vpadalq_s16((int32x4_t)sum, vpaddq_s16(low, high));
+#else
 #pragma clang loop unroll(full)
   for (int t = 0; t < 4; t++)
     sum += ((quad << (24 - 8 * t)) >> 24) * ((a << (24 - 8 * t)) >> 24);
   return sum;
+#endif
 }
 #endif
 #endif
@@ -107,6 +118,22 @@ INLINE vi partial_end(vi sum, vi partial) {
 }
 
 #define KEEP_IN_ORDER(sum) (void)(sum)
+#endif
+
+#if defined(DOT_SDOT)
+/// sum += Σ code · a, for the quad of activations in one lane of `terms`.
+INLINE vi dot4_lane(vi sum, vi quad, vi terms, const int lane) {
+  const int8x16_t codes = (int8x16_t)quad, a = (int8x16_t)terms;
+  switch (lane) {
+    case 0: return (vi)vdotq_laneq_s32((int32x4_t)sum, codes, a, 0);
+    case 1: return (vi)vdotq_laneq_s32((int32x4_t)sum, codes, a, 1);
+    case 2: return (vi)vdotq_laneq_s32((int32x4_t)sum, codes, a, 2);
+    default: return (vi)vdotq_laneq_s32((int32x4_t)sum, codes, a, 3);
+  }
+}
+
+/// Four consecutive quads of activations, one in each lane.
+INLINE vi int8_lanes(const int32_t *a) { return *(const vi_unaligned *)a; }
 #endif
 
 /// A quad of activations in every lane.

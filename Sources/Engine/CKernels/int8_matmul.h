@@ -104,6 +104,13 @@ INLINE void add_quads(
     const ready_quad ready[2] = {int8_ready(low, bits), int8_ready(high, bits)};
 #pragma clang loop unroll(full)
     for (int r = 0; r < rows; r++) {
+#if defined(DOT_SDOT)
+      // The quads of all rows are consecutive, and there are four or eight for each row.
+      const int word = (int)q * rows + r;
+      const vi lanes = int8_lanes(a + r - word % 4);
+      for (int v = 0; v < 2; v++) sum[r][v] = dot4_lane(sum[r][v], ready[v], lanes, word % 4);
+      continue;
+#endif
       const vi terms = int8_terms(a + r);
       for (int v = 0; v < 2; v++) {
         partial[r][v] = dot4(partial[r][v], ready[v], terms, bits);

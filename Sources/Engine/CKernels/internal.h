@@ -131,6 +131,9 @@ extern const ck_kernels ck_kernels_avx512;
 extern const ck_kernels ck_kernels_avx512vnni;
 extern const ck_kernels ck_kernels_avx512bf16;
 extern const ck_kernels ck_kernels_avx512amx;
+#elif defined(__aarch64__)
+extern const ck_kernels ck_kernels_neon;
+extern const ck_kernels ck_kernels_neon_dotprod;
 #endif
 
 const ck_kernels *ck_kernels_for(ck_isa isa);

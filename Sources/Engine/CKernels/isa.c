@@ -4,6 +4,8 @@
 #if defined(__x86_64__) && defined(__linux__)
 #include <sys/syscall.h>
 #include <unistd.h>
+#elif defined(__aarch64__) && defined(__linux__)
+#include <sys/auxv.h>
 #endif
 
 #if defined(__x86_64__)
@@ -33,6 +35,10 @@ ck_isa ck_isa_best(void) {
   if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma") &&
       __builtin_cpu_supports("f16c"))
     return CK_ISA_AVX2;
+#elif defined(__aarch64__) && defined(__linux__)
+  const unsigned long features = getauxval(AT_HWCAP);
+  if (features & HWCAP_ASIMDDP) return CK_ISA_NEON_DOTPROD;
+  if (features & HWCAP_ASIMD) return CK_ISA_NEON;
 #endif
   return CK_ISA_PORTABLE;
 }
@@ -44,6 +50,9 @@ const ck_kernels *ck_kernels_for(ck_isa isa) {
   if (isa == CK_ISA_AVX512_VNNI) return &ck_kernels_avx512vnni;
   if (isa == CK_ISA_AVX512) return &ck_kernels_avx512;
   if (isa == CK_ISA_AVX2) return &ck_kernels_avx2;
+#elif defined(__aarch64__)
+  if (isa == CK_ISA_NEON_DOTPROD) return &ck_kernels_neon_dotprod;
+  if (isa == CK_ISA_NEON) return &ck_kernels_neon;
 #endif
   (void)isa;
   return &ck_kernels_portable;

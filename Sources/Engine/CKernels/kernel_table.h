@@ -3,6 +3,7 @@
 //   WIDTH         floats in a register
 //   TILE_ROWS     rows of the register tile of a matmul, which is two registers wide
 //   WIDE_ROWS     up to this many rows the tile is four registers wide, to hide latency
+//   NEON          only on arm64, where a multiplication can take one operand from a lane
 //   DOT_BF16      only if VDPBF16PS is to be used
 //   MATRIX_TILES  only if the processor has tile registers
 #include "vector.h"

@@ -71,6 +71,8 @@ INLINE vf f16_values(const uint8_t *from) {
   return (vf)_mm512_cvtph_ps(_mm256_loadu_si256((const void *)from));
 #elif WIDTH == 8
   return (vf)_mm256_cvtph_ps(_mm_loadu_si128((const void *)from));
+#elif defined(NEON)
+  return (vf)vcvt_f32_f16(vreinterpret_f16_u8(vld1_u8(from)));
 #else
   const vu bits = __builtin_convertvector(*(const vh_unaligned *)from, vu), size = bits & 0x7fff;
   // Subnormal numbers are converted as integers, since `flush_begin` makes subnormal floats 0.

@@ -30,6 +30,34 @@ typedef void tile_function(
     size_t depth, const float *a, const float *b, size_t b_step, size_t b_pair, float *c,
     size_t ldc, bool fresh, const float *next);
 
+#if defined(NEON)
+/// Loads four consecutive terms. NEON has no broadcast from memory that is free, but it multiplies
+/// by any lane of a register. The barrier keeps the compiler from splitting the load again.
+INLINE vf load_lanes(const void *from) {
+  vf lanes = *(const vf_unaligned *)from;
+  __asm__("" : "+w"(lanes));
+  return lanes;
+}
+
+/// Adds four terms to the sums of a `tile`, with one load for each row of A.
+INLINE void add_four_terms(
+    const int rows, const int registers, vf sum[TILE_ROWS][4], const float *a, const float *b,
+    size_t b_step, size_t b_pair) {
+  vf terms[TILE_ROWS];
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++) terms[r] = load_lanes(a + r * A_STRIDE);
+#pragma clang loop unroll(full)
+  for (int t = 0; t < 4; t++, b += b_step)
+#pragma clang loop unroll(full)
+    for (int v = 0; v < registers; v++) {
+      const vf column = *(const vf_unaligned *)(b + (v / 2 ? b_pair : 0) + (v % 2) * WIDTH);
+#pragma clang loop unroll(full)
+      for (int r = 0; r < rows; r++)
+        sum[r][v] = __builtin_elementwise_fma((vf)(terms[r][t]), column, sum[r][v]);
+    }
+}
+#endif
+
 INLINE void tile(
     const int rows, const int registers, size_t depth, const float *a, const float *b,
     size_t b_step, size_t b_pair, float *c, size_t ldc, bool fresh,
@@ -40,7 +68,12 @@ INLINE void tile(
 #pragma clang loop unroll(full)
     for (int v = 0; v < registers; v++)
       sum[r][v] = fresh ? (vf)(0) : *(const vf_unaligned *)(c + (size_t)r * ldc + v * WIDTH);
-  for (size_t p = 0; p < depth; p++) {
+  size_t p = 0;
+#if defined(NEON)
+  for (; p + 4 <= depth; p += 4)
+    add_four_terms(rows, registers, sum, a + p, b + p * b_step, b_step, b_pair);
+#endif
+  for (; p < depth; p++) {
     // Not earlier: these rows share few sets of the L1 cache and would be evicted again.
     if (depth - p == 64) {
 #pragma clang loop unroll(full)
@@ -81,8 +114,11 @@ INLINE void tile(
 
 NARROW(1) NARROW(2) NARROW(3) NARROW(4) NARROW(5) NARROW(6)
 WIDE(1) WIDE(2) WIDE(3)
+#if TILE_ROWS >= 8
+NARROW(7) NARROW(8)
+#endif
 #if TILE_ROWS == 14
-NARROW(7) NARROW(8) NARROW(9) NARROW(10) NARROW(11) NARROW(12) NARROW(13) NARROW(14)
+NARROW(9) NARROW(10) NARROW(11) NARROW(12) NARROW(13) NARROW(14)
 WIDE(4) WIDE(5) WIDE(6)
 #endif
 #undef TILE
@@ -92,8 +128,11 @@ WIDE(4) WIDE(5) WIDE(6)
 /// [rows − 1], two registers wide.
 static tile_function *const narrow_tiles[TILE_ROWS] = {
     tile_1_2, tile_2_2, tile_3_2, tile_4_2, tile_5_2, tile_6_2,
+#if TILE_ROWS >= 8
+    tile_7_2, tile_8_2,
+#endif
 #if TILE_ROWS == 14
-    tile_7_2, tile_8_2, tile_9_2, tile_10_2, tile_11_2, tile_12_2, tile_13_2, tile_14_2,
+    tile_9_2, tile_10_2, tile_11_2, tile_12_2, tile_13_2, tile_14_2,
 #endif
 };
 

@@ -45,9 +45,9 @@ INLINE v16 rounded16(v16 x) {
 
 /// Adds the lanes as a tree, one half to the other.
 INLINE float sum16(v16 x) {
-  __attribute__((ext_vector_type(8))) float a = x.lo + x.hi;
-  __attribute__((ext_vector_type(4))) float b = a.lo + a.hi;
-  __attribute__((ext_vector_type(2))) float c = b.lo + b.hi;
+  const __auto_type a = x.lo + x.hi;
+  const __auto_type b = a.lo + a.hi;
+  const __auto_type c = b.lo + b.hi;
   return c.x + c.y;
 }
 

@@ -17,7 +17,11 @@
 enum {
   W8A8_BLOCK = CK_W8A8_BLOCK,
   /// Rows of a strip: with two registers of sums each, they fill the register file.
+#if defined(DOT_SDOT)
+  W8A8_ROWS = 8,
+#else
   W8A8_ROWS = WIDTH == 16 ? 12 : 4,
+#endif
   /// 32-bit words of a block, each a quad of terms.
   W8A8_QUADS = W8A8_BLOCK / 4,
 #if defined(DOT_AVX512)
@@ -241,6 +245,22 @@ INLINE void narrow_block(const int rows, vi sum[W8A8_ROWS][2], const int32_t *a,
 INLINE void w8a8_block(
     const int rows, vi sum[W8A8_ROWS][2], const int32_t *a, const int row_step, const int quad_step,
     const vi *b, const int bits) {
+#if defined(DOT_SDOT)
+  // One load gives four quads of a row or, if rows are neighbours, one quad of four rows.
+  (void)bits;
+#pragma clang loop unroll(disable)
+  for (int first = 0; first < W8A8_QUADS; first += 4, a += 4 * quad_step, b += 8)
+#pragma clang loop unroll(full)
+    for (int quad = 0; quad < 4; quad++)
+#pragma clang loop unroll(full)
+      for (int r = 0; r < rows; r++) {
+        const int word = r * row_step + quad * quad_step;
+        const vi terms = int8_lanes(a + word / 4 * 4);
+#pragma clang loop unroll(full)
+        for (int v = 0; v < 2; v++)
+          sum[r][v] = dot4_lane(sum[r][v], b[2 * quad + v], terms, word % 4);
+      }
+#else
 #pragma clang loop unroll_count(2)
   for (int quad = 0; quad < W8A8_QUADS; quad++) {
 #if defined(DOT_VNNI)
@@ -260,6 +280,7 @@ INLINE void w8a8_block(
       }
     }
   }
+#endif
 }
 
 /// One strip times one panel.
@@ -321,18 +342,22 @@ INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
     else w8a8_tile(rows, false, *s);                             \
   }
 W8A8_TILE(1) W8A8_TILE(2) W8A8_TILE(3) W8A8_TILE(4)
+#if WIDTH == 16 || defined(DOT_SDOT)
+W8A8_TILE(5) W8A8_TILE(6) W8A8_TILE(7) W8A8_TILE(8)
+#endif
 #if WIDTH == 16
-W8A8_TILE(5) W8A8_TILE(6) W8A8_TILE(7) W8A8_TILE(8) W8A8_TILE(9) W8A8_TILE(10) W8A8_TILE(11)
-W8A8_TILE(12)
+W8A8_TILE(9) W8A8_TILE(10) W8A8_TILE(11) W8A8_TILE(12)
 #endif
 #undef W8A8_TILE
 
 /// [rows − 1]
 static void (*const w8a8_tiles[W8A8_ROWS])(const w8a8_step *) = {
     w8a8_tile_1, w8a8_tile_2, w8a8_tile_3, w8a8_tile_4,
+#if WIDTH == 16 || defined(DOT_SDOT)
+    w8a8_tile_5, w8a8_tile_6, w8a8_tile_7, w8a8_tile_8,
+#endif
 #if WIDTH == 16
-    w8a8_tile_5, w8a8_tile_6, w8a8_tile_7, w8a8_tile_8, w8a8_tile_9, w8a8_tile_10, w8a8_tile_11,
-    w8a8_tile_12,
+    w8a8_tile_9, w8a8_tile_10, w8a8_tile_11, w8a8_tile_12,
 #endif
 };
 

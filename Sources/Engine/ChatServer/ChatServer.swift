@@ -4,6 +4,8 @@ import ComdHTTP
 public import ComdInference
 
 /// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
+///
+/// The student of a task also answers an uploaded image at `POST /predict`.
 public struct ChatServer: Sendable {
   private let name: String
   /// The engine that generates replies. It is nil for a classifier.
@@ -60,6 +62,7 @@ public struct ChatServer: Sendable {
       case (.post, "/v1/chat/completions"):
         let body = request.body
         return try await answer(preparation.run(bytes: body.count) { try ChatRequest(body) })
+      case (.post, "/predict"): return try await predict(request)
       case (let method, let path):
         throw ChatProblem("not found: \(method.rawValue) \(path)", status: 404)
       }
@@ -71,6 +74,18 @@ public struct ChatServer: Sendable {
     } catch {
       return refusal(ChatProblem("\(error)", status: 500))
     }
+  }
+
+  private func predict(_ upload: HTTPRequest) async throws -> HTTPResponse {
+    guard let task else {
+      throw ChatProblem(
+        "/predict needs a student of `comd run --prompt`. This model has no task of its own, so "
+          + "send the image with a prompt to /v1/chat/completions", status: 404)
+    }
+    let image = try await preparation.run(bytes: upload.body.count) {
+      try uploadedImage(in: upload.body, contentType: upload["content-type"])
+    }
+    return reply(Data(try await task.answer(image).prediction + "\n".utf8))
   }
 
   private func models() -> HTTPResponse {

@@ -8,23 +8,28 @@ public struct ServedTask: Sendable {
     var confidence: Double?
     var source: String
     var fallback: String?
+    var prediction: [UInt8]
 
     /// - Parameters:
     ///   - result: its text is the answer.
     ///   - source: `student` or `teacher`.
     ///   - fallback: why the teacher did not answer, although it was needed.
-    public init(_ result: GenerationResult, confidence: Double?, source: String, fallback: String?)
-    {
+    ///   - prediction: the JSON that answers an upload.
+    public init(
+      _ result: GenerationResult, confidence: Double?, source: String, fallback: String?,
+      prediction: [UInt8]
+    ) {
       self.result = result
       self.confidence = confidence
       self.source = source
       self.fallback = fallback
+      self.prediction = prediction
     }
   }
 
   private let prompt: String
   private let isStrict: Bool
-  private let answer: @Sendable ([UInt8]) async throws -> Reply
+  let answer: @Sendable ([UInt8]) async throws -> Reply
 
   /// - Parameters:
   ///   - isStrict: if so, the task's prompt is never answered as ordinary chat, which would bypass

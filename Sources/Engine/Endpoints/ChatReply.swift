@@ -164,12 +164,12 @@ private func readAnswer(
   result.text = form.canonical(text) ?? text
   if case .classification(let names, _) = form {
     let probabilities = classProbabilities(tokens, of: names, chosen: result.text) ?? []
-    result.choiceLogprobs = probabilities.map { Float(logprob: log($0)) }
+    result.choiceLogprobs = probabilities.map { Float(logprob: PortableMath.log($0)) }
   } else if let probabilities = replyProbabilities(tokens, form, temperature: temperature) {
     (result.text, result.scores) = form.reply(probabilities)
     let reported =
       temperature > 0 ? probabilities : replyProbabilities(tokens, form, temperature: 1)
-    result.choiceLogprobs = (reported ?? []).map { Float(logprob: log($0)) }
+    result.choiceLogprobs = (reported ?? []).map { Float(logprob: PortableMath.log($0)) }
   } else if let written = writtenPreference(text, form) {
     (result.text, result.scores) = form.reply(written)
   } else if tokens.allSatisfy({ $0.logprob != nil }) {

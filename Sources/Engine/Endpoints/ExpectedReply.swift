@@ -55,11 +55,11 @@ private func weighed(
   let scaled = texts.map { text -> Double in
     // The same text may have two tokens, with and without a leading space.
     let logprobs = alternatives.filter { trimmed($0.token) == text }.map(\.logprob)
-    let sum = logprobs.reduce(0) { $0 + exp($1) }
-    return sum > 0 ? log(sum) / max(temperature, 0.01) : -.infinity
+    let sum = logprobs.reduce(0) { $0 + PortableMath.exp($1) }
+    return sum > 0 ? PortableMath.log(sum) / max(temperature, 0.01) : -.infinity
   }
   guard let best = scaled.max(), best > -.infinity else { return nil }
-  let weights = scaled.map { exp($0 - best) }
+  let weights = scaled.map { PortableMath.exp($0 - best) }
   let sum = weights.reduce(0, +)
   return weights.map { $0 / sum }
 }
@@ -78,7 +78,7 @@ private func score(
       return nil
     }
     let ten = (second.alternatives ?? []).filter { $0.token == "0" }.reduce(0) {
-      $0 + exp($1.logprob)
+      $0 + PortableMath.exp($1.logprob)
     }
     let moved = weights[0] * min(ten, 1)
     weights[0] -= moved

@@ -102,7 +102,9 @@ func classProbabilities(_ tokens: [ChatToken], of names: [String], chosen: Strin
   else { return nil }
   var weights = [Double](repeating: 0, count: names.count)
   for alternative in first.alternatives ?? [] {
-    if let name = owner(alternative.token) { weights[name] += exp(alternative.logprob) }
+    if let name = owner(alternative.token) {
+      weights[name] += PortableMath.exp(alternative.logprob)
+    }
   }
   let sum = weights.reduce(0, +)
   return weights.contains(0) ? nil : weights.map { $0 / sum }

@@ -29,10 +29,12 @@ struct FileWriter: ~Copyable {
   private let descriptor: Int32
 
   init(path: String) throws(FormatError) {
-    self.path = path
-    partPath = path + ".part"
-    descriptor = unsafe open(partPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+    let partPath = path + ".part"
+    let descriptor = unsafe open(partPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
     guard descriptor >= 0 else { throw unreadable(partPath) }
+    self.path = path
+    self.partPath = partPath
+    self.descriptor = descriptor
   }
 
   func append(_ bytes: [UInt8]) throws(FormatError) {

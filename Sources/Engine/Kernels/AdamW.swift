@@ -1,5 +1,4 @@
 internal import CComdKernels
-internal import Glibc
 import ComdModelTypes
 
 /// AdamW with its settings. It applies a gradient to any range of the weights. Every element is
@@ -57,7 +56,9 @@ public struct Optimizer: Hashable, Sendable {
     let beta1 = Float(beta1)
     let beta2 = Float(beta2)
     let rate = Float(learningRate)
-    func biasCorrection(_ beta: Float) -> Float { Float(1 - pow(Double(beta), Double(step + 1))) }
+    func biasCorrection(_ beta: Float) -> Float {
+      Float(1 - PortableMath.pow(Double(beta), integer: step + 1))
+    }
     var call = unsafe ck_adamw()
     unsafe call.count = weights.count
     unsafe call.parameters = weights.base

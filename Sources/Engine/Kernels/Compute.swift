@@ -20,7 +20,7 @@ public final class Compute: Sendable {
   /// - Parameters:
   ///   - threads: 1…256, the calling thread included.
   ///   - matMul: the matmul backend; nil: `MatMulBackend.standard`.
-  ///   - instructionSet: at most `InstructionSet.best`.
+  ///   - instructionSet: one of `InstructionSet.supported`.
   ///   - isPinned: pins each thread except the calling one to its own core, beginning with the
   ///     second core that this process may use. For machines that run nothing else; Linux only.
   /// - Throws: `KernelError.backendUnavailable`.
@@ -29,7 +29,7 @@ public final class Compute: Sendable {
     instructionSet: InstructionSet = .best, isPinned: Bool = false
   ) throws(KernelError) {
     precondition((1...256).contains(threads), "1…256 threads expected, \(threads) given")
-    precondition(instructionSet <= .best, "\(instructionSet) is not supported by this processor")
+    instructionSet.requireSupport()
     let backend = if let matMul { matMul } else { try MatMulBackend.standard() }
     openBLAS = backend == .openBLAS ? try OpenBLASMatMul() : nil
     self.threads = threads

@@ -1,7 +1,7 @@
 internal import CComdKernels
 
 /// The vector instructions that the kernels use. All of them give bit-identical results.
-public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
+public enum InstructionSet: String, CaseIterable, Sendable {
   /// Plain C; runs everywhere, but emulates fused multiply-add where the processor has none.
   case portable
   /// AVX2 and FMA3: x86-64 since 2013.
@@ -14,11 +14,24 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
   case avx512bf16
   /// The same and AMX, which multiplies tiles of bf16 numbers or 8-bit integers.
   case avx512amx
+  /// Advanced SIMD, which every arm64 processor has.
+  case neon
+  /// The same and the int8 dot products of Armv8.2: Apple M1, Graviton 2, Raspberry Pi 5 and later.
+  case neonDotProduct = "neon-dotprod"
 
   /// The best one that this processor and its operating system support.
   public static let best: InstructionSet = allCases.first { $0.code == ck_isa_best() } ?? .portable
 
-  public static func < (a: Self, b: Self) -> Bool { a.code.rawValue < b.code.rawValue }
+  /// All that this processor supports, slowest first.
+  public static let supported = allCases.filter { set in
+    set == .portable || set.isARM == best.isARM && set.code.rawValue <= best.code.rawValue
+  }
+
+  private var isARM: Bool { self == .neon || self == .neonDotProduct }
+
+  func requireSupport() {
+    precondition(Self.supported.contains(self), "\(self) is not supported by this processor")
+  }
 
   var code: ck_isa {
     switch self {
@@ -28,6 +41,8 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
     case .avx512vnni: CK_ISA_AVX512_VNNI
     case .avx512bf16: CK_ISA_AVX512_BF16
     case .avx512amx: CK_ISA_AVX512_AMX
+    case .neon: CK_ISA_NEON
+    case .neonDotProduct: CK_ISA_NEON_DOTPROD
     }
   }
 }

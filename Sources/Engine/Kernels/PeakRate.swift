@@ -5,12 +5,12 @@ public import ComdModelTypes
 ///
 /// - Parameters:
 ///   - numbers: the format, multiplied by the instruction set's fastest instruction for it.
-///   - instructionSet: at most `InstructionSet.best`.
+///   - instructionSet: one of `InstructionSet.supported`.
 /// - Returns: the best of `runs` short measurements, in GFLOP/s (a multiply-add counts as two).
 public func peakGigaflops(
   _ numbers: Precision = .f32, _ instructionSet: InstructionSet = .best, runs: Int = 20
 ) -> Double {
-  precondition(instructionSet <= .best, "\(instructionSet) is not supported by this processor")
+  instructionSet.requireSupport()
   let isa = instructionSet.code
   return (0..<max(1, runs)).reduce(0) { best, _ in
     let rate =

@@ -1,5 +1,5 @@
 internal import CComdKernels
-internal import Glibc
+import ComdModelTypes
 
 /// Cosines and sines of rotary position embeddings, computed once.
 ///
@@ -28,12 +28,12 @@ public struct RotaryTable: Sendable {
     sines = FloatBuffer(zeros: positions * half)
     for i in 0..<half {
       let exponent = Float(2 * i) / Float(headSize)
-      let whole = 1 / Float(pow(Double(base), Double(exponent)))
+      let whole = 1 / Float(PortableMath.pow(Double(base), Double(exponent)))
       let frequency = divisors.isEmpty ? whole : whole / divisors[i]
       for position in 0..<positions {
         let angle = Double(Float(position) * frequency)
-        cosines[position * half + i] = Float(cos(angle))
-        sines[position * half + i] = Float(sin(angle))
+        cosines[position * half + i] = Float(PortableMath.cos(angle))
+        sines[position * half + i] = Float(PortableMath.sin(angle))
       }
     }
   }

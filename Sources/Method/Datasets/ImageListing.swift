@@ -32,7 +32,7 @@ public struct ImageListing: Sendable {
     self.folder = folder
     keepsNames = true
     var found: [FileName] = []
-    try walk {
+    try walk(members: nil) {
       found.append($0)
       return true
     }
@@ -43,19 +43,31 @@ public struct ImageListing: Sendable {
   /// Lists a folder in memory that does not grow with its files: `images` stays empty, and
   /// `skipped` has only the names that `warnings` shows.
   ///
-  /// - Parameter visit: called for each image, in no particular order, until it returns false.
+  /// - Parameters:
+  ///   - members: the files and subfolders to list, as paths below the folder; nil for all of it.
+  ///   - visit: called for each image, in no particular order, until it returns false.
   /// - Throws: `unreadable` if the folder cannot be listed or has no image.
-  public init(folder: String, visit: (FileName) -> Bool) throws(DataProblem) {
+  public init(folder: String, members: Set<String>? = nil, visit: (FileName) -> Bool)
+    throws(DataProblem)
+  {
     self.folder = folder
     keepsNames = false
-    try walk(visit)
+    try walk(members: members, visit)
   }
 
-  private mutating func walk(_ visit: (FileName) -> Bool) throws(DataProblem) {
+  private mutating func walk(members: Set<String>?, _ visit: (FileName) -> Bool) throws(DataProblem)
+  {
     var listed: Set<[UInt64]> = []
     // Linked folders come last, so that a folder with two paths is listed under its own.
-    var pending = [""]
+    var pending = members == nil ? [""] : []
     var linked = [String]()
+    for name in members?.sorted() ?? [] {
+      if isFolder(folder + "/" + name) {
+        pending.insert(name + "/", at: 0)
+      } else if take(file: name), !visit(FileName(name)) {
+        return
+      }
+    }
     while let prefix = pending.popLast() ?? linked.popLast() {
       var status = stat()
       guard stat(folder + "/" + prefix, &status) == 0, let entries = opendir(folder + "/" + prefix)
@@ -84,14 +96,8 @@ public struct ImageListing: Sendable {
           skip(name, "the name is not UTF-8: rename it")
         } else if isFolder {
           folders.append(FileName(name))
-        } else if let reason = Self.problem(with: path) {
-          skip(name, reason)
-        } else {
-          imageCount += 1
-          if ["tif", "tiff"].contains(fileExtension(path)), hasFurtherPages(tiff: path) {
-            paged = ((paged?.count ?? 0) + 1, min(FileName(name), paged?.name ?? FileName(name)))
-          }
-          guard visit(FileName(name)) else { return }
+        } else if take(file: name), !visit(FileName(name)) {
+          return
         }
       }
       for name in folders.sorted().map(\.text) {
@@ -100,9 +106,26 @@ public struct ImageListing: Sendable {
       }
     }
     if imageCount == 0 {
-      let lines = ["it has no images (\(ImageFormat.names))"] + warnings
+      let subject = members == nil ? "it has" : "the files and folders that were given have"
+      let lines = ["\(subject) no images (\(ImageFormat.names))"] + warnings
       throw DataProblem(file: folder, .unreadable(lines.joined(separator: "\n")))
     }
+  }
+
+  /// Counts a file as an image or as skipped.
+  ///
+  /// - Returns: whether it is an image.
+  private mutating func take(file name: String) -> Bool {
+    let path = folder + "/" + name
+    if let reason = Self.problem(with: path) {
+      skip(name, reason)
+      return false
+    }
+    imageCount += 1
+    if ["tif", "tiff"].contains(fileExtension(path)), hasFurtherPages(tiff: path) {
+      paged = ((paged?.count ?? 0) + 1, min(FileName(name), paged?.name ?? FileName(name)))
+    }
+    return true
   }
 
   /// The number of entries, used or skipped.

@@ -49,7 +49,7 @@ public func readLabels(
 }
 
 private let labelNames = [
-  "label", "answer", "class", "category", "choice", "transcription", "text",
+  "label", "answer", "class", "category", "choice", "transcription", "text", "tags", "labels",
 ]
 
 /// The columns that name an image, mostly without its extension, if there is no other.

@@ -1,4 +1,4 @@
-import Foundation
+import ComdDomain
 
 /// The agreement that twice as many answers would probably give, from 0 to 1.
 ///
@@ -13,8 +13,8 @@ public func agreementAfterDoubling(_ curve: [(answers: Int, agreement: Double)])
   guard points.count >= 3, let first = points.first, let last = points.last,
     Double(last.answers) >= 1.5 * Double(first.answers)
   else { return nil }
-  let xs = points.map { log(Double($0.answers)) }
-  let ys = points.map { log(max(0.001, 1 - $0.agreement)) }
+  let xs = points.map { PortableMath.log(Double($0.answers)) }
+  let ys = points.map { PortableMath.log(max(0.001, 1 - $0.agreement)) }
   let mean = xs.reduce(0, +) / Double(xs.count)
   var covariance = 0.0
   var variance = 0.0
@@ -22,5 +22,5 @@ public func agreementAfterDoubling(_ curve: [(answers: Int, agreement: Double)])
     covariance += (x - mean) * y
     variance += (x - mean) * (x - mean)
   }
-  return 1 - (1 - last.agreement) * exp2(min(0, max(-1, covariance / variance)))
+  return 1 - (1 - last.agreement) * PortableMath.pow(2, min(0, max(-1, covariance / variance)))
 }

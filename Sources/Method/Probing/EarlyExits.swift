@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 public import ComdKernels
 
 /// Heads at an encoder's earlier layers, and the margin from which they answer in the place of the
@@ -116,7 +116,8 @@ private struct EarlyAnswer {
 
       let finalClass = targets.classes[image][index]
       let difference =
-        exp(finalLogprobs[index][finalClass]) - exp(finalLogprobs[index][argmax(scores)])
+        PortableMath.exp(finalLogprobs[index][finalClass])
+        - PortableMath.exp(finalLogprobs[index][argmax(scores)])
       // It is rounded, so that no machine's `exp` decides.
       let loss = (difference * 1_024).rounded() / 1_024
       let counts = targets.counts[index]

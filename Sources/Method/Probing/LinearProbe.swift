@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 public import ComdKernels
 
 /// What a classifier is to learn about some images.
@@ -281,10 +281,10 @@ struct TemperatureScaling: Sendable {
     let tops = scores.map { $0.max() ?? 0 }
     for scale in Self.scales {
       let sums = zip(scores, tops).map { row, top in
-        row.reduce(0) { sum, score in sum + exp(scale * (score - top)) }
+        row.reduce(0) { sum, score in sum + PortableMath.exp(scale * (score - top)) }
       }
       let likelihoods = scores.indices.map {
-        exp(scale * (scores[$0][classes[$0]] - tops[$0])) / sums[$0]
+        PortableMath.exp(scale * (scores[$0][classes[$0]] - tops[$0])) / sums[$0]
       }
       var noise = 0.1
       // Expectation maximization. Half an answer of noise keeps the likelihood of an outlier
@@ -298,7 +298,7 @@ struct TemperatureScaling: Sendable {
       }
       var totalLoss = 0.0
       for (likelihood, prior) in zip(likelihoods, priors) {
-        totalLoss -= log(noise * prior + (1 - noise) * likelihood)
+        totalLoss -= PortableMath.log(noise * prior + (1 - noise) * likelihood)
       }
       let loss = totalLoss / count
       guard loss < self.loss else { continue }

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 public import ComdKernels
 
 /// How unsure a classifier is of an image.
@@ -16,7 +16,7 @@ public struct Uncertainty: Sendable {
     margin = ranked.filter { $0.count > 1 }.map { $0[0] - $0[1] }.min() ?? .infinity
     // A random answer is sometimes the same.
     let agreements = zip(ranked, noise).map { logprobs, noise in
-      (1 - noise) * exp(logprobs[0]) + noise / Double(logprobs.count)
+      (1 - noise) * PortableMath.exp(logprobs[0]) + noise / Double(logprobs.count)
     }
     error = Float(1 - agreements.reduce(1, *))
   }
@@ -41,14 +41,14 @@ public func diverseSample(_ count: Int, margins: [Double], features: [[Float]], 
   let products = x.times(x, transposing: .right, on: compute)
   let squares = features.indices.map { max(1e-12, Double(products[$0][$0])) }
   // The odds are rounded, so that no machine's `exp` decides.
-  let odds = margins.map { (exp(-min(10, $0)) * 1e6).rounded() }
+  let odds = margins.map { (PortableMath.exp(-min(10, $0)) * 1e6).rounded() }
   var chosen = [Int]()
   var gains = odds
   while chosen.count < min(count, features.count) {
     let best = gains.indices.reduce(0) { gains[$1] > gains[$0] ? $1 : $0 }
     chosen.append(best)
     for (index, product) in products[best].array.enumerated() {
-      let similarity = pow(max(0, Double(product)), 2) / (squares[best] * squares[index])
+      let similarity = max(0, Double(product)).squared / (squares[best] * squares[index])
       gains[index] = min(gains[index], odds[index] * max(0, 1 - similarity))
     }
     // No other gain is negative, so this image is not chosen again.

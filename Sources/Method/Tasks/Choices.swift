@@ -1,3 +1,4 @@
+import ComdModelTypes
 import Foundation
 
 /// The classes of a task, and their probabilities given a model's logprobs.
@@ -65,13 +66,15 @@ public struct Choices: Hashable, Sendable {
   public func probabilities(_ logprobs: [Float], prior: [Double]? = nil) -> [Double] {
     precondition(isDistribution(logprobs), "\(spellings.count) logprobs expected")
     var weights = [Double](repeating: 1e-100, count: names.count)
-    for (owner, logprob) in zip(owners, logprobs) { weights[owner] += exp(Double(logprob)) }
+    for (owner, logprob) in zip(owners, logprobs) {
+      weights[owner] += PortableMath.exp(Double(logprob))
+    }
     let sum = weights.reduce(0, +)
     let raw = weights.map { $0 / sum }
     let best = raw.indices.reduce(0) { raw[$1] > raw[$0] ? $1 : $0 }
     guard let prior else { return raw }
     let isUnsure = raw[best] < Self.certainty
-    let isUnsureOfPriorImages = prior[best] < pow(Self.certainty, Self.priorStrength)
+    let isUnsureOfPriorImages = prior[best] < PortableMath.pow(Self.certainty, Self.priorStrength)
     guard isUnsure, isUnsureOfPriorImages, !Self.meansNothing(names[best]) else { return raw }
     let corrected = zip(weights, prior).map(/)
     let total = corrected.reduce(0, +)
@@ -89,8 +92,8 @@ public struct Choices: Hashable, Sendable {
     let rows = logprobs.filter(isDistribution).map { probabilities($0) }
     guard !rows.isEmpty, 2 * rows.count >= logprobs.count else { return nil }
     return names.indices.map { name in
-      let logSum = rows.reduce(0) { $0 + log($1[name]) }
-      return exp(Self.priorStrength * logSum / Double(rows.count))
+      let logSum = rows.reduce(0) { $0 + PortableMath.log($1[name]) }
+      return PortableMath.exp(Self.priorStrength * logSum / Double(rows.count))
     }
   }
 

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// How a student's confidence relates to its agreement with the teacher, on the validation set.
 public struct ConfidenceRecord: Hashable, Codable, Sendable {
@@ -22,7 +22,9 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// The fewest independent validation images that can show this agreement, even without a
   /// disagreement.
   public static func imagesNeeded(for agreement: Double, students: Int? = nil) -> Int {
-    Int((log((1 - level) / Double(students ?? 1)) / log(agreement)).rounded(.up))
+    Int(
+      (PortableMath.log((1 - level) / Double(students ?? 1)) / PortableMath.log(agreement)).rounded(
+        .up))
   }
 
   /// The confidence below which images go to the teacher: the lowest at which the one-sided 90 %
@@ -56,8 +58,9 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
 /// - Source: logistic regression on the logit, Platt 1999. A weak prior toward the identity keeps
 ///   it finite for a validation set without disagreements.
 public struct PlattScaling: Hashable, Sendable {
-  private var slope = 1.0
-  private var offset = 0.0
+  /// The result is sigmoid(`slope` · logit(confidence) + `offset`).
+  public private(set) var slope = 1.0
+  public private(set) var offset = 0.0
 
   private static let prior = 0.25
   /// A positive slope keeps the order of the answers even where the confidence predicts nothing.
@@ -91,9 +94,9 @@ public struct PlattScaling: Hashable, Sendable {
   public func inverse(_ scaled: Double) -> Double { sigmoid((logit(scaled) - offset) / slope) }
 }
 
-private func sigmoid(_ x: Double) -> Double { 1 / (1 + exp(-x)) }
+private func sigmoid(_ x: Double) -> Double { 1 / (1 + PortableMath.exp(-x)) }
 
 private func logit(_ probability: Double) -> Double {
   let p = max(1e-6, min(1 - 1e-6, probability))
-  return log(p / (1 - p))
+  return PortableMath.log(p / (1 - p))
 }

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// A mean over validation questions, with its 95 % confidence interval.
 ///
@@ -44,19 +44,19 @@ private func mean(of values: some Collection<Double>) -> Double {
 private func effectiveSize(of groups: [[Double]]) -> Double {
   let count = Double(groups.joined().count)
   let average = mean(of: groups.joined())
-  let valueSquares = groups.joined().reduce(0) { $0 + pow($1 - average, 2) }
+  let valueSquares = groups.joined().reduce(0) { $0 + ($1 - average).squared }
   let groupSquares = groups.reduce(0) { sum, group in
-    sum + pow(group.reduce(0, +) - Double(group.count) * average, 2)
+    sum + (group.reduce(0, +) - Double(group.count) * average).squared
   }
   // The size if the values of a group are all alike (Kish 1965), which is the worst case.
-  let least = count * count / groups.reduce(0) { $0 + pow(Double($1.count), 2) }
+  let least = count * count / groups.reduce(0) { $0 + Double($1.count).squared }
   // In simulations, fewer groups than this underestimated their variance too often.
   let groupsMin = 10.0
   guard least >= groupsMin, valueSquares > 1e-12 else { return least }
 
   let designEffect = max(1, groupSquares / valueSquares * least / (least - 1))
   // That variance is itself uncertain.
-  let correction = pow(tQuantile(degrees: count - 1) / tQuantile(degrees: least - 1), 2)
+  let correction = (tQuantile(degrees: count - 1) / tQuantile(degrees: least - 1)).squared
   return max(least, count / designEffect * correction)
 }
 

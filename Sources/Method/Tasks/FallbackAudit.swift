@@ -1,4 +1,3 @@
-import Foundation
 import ComdModelTypes
 
 /// Decides which images a fallback sends to the teacher, and checks that this keeps its agreement.
@@ -146,7 +145,7 @@ public struct FallbackAudit: Sendable {
     let usualRate = min(0.98, max(knownRate, (1 - agreement) / 5))
     let fallenRate = min(0.99, usualRate + 2 * (1 - agreement))
     let likelihoodRatio = isError ? fallenRate / usualRate : (1 - fallenRate) / (1 - usualRate)
-    evidence = max(0, evidence + log(likelihoodRatio))
+    evidence = max(0, evidence + PortableMath.log(likelihoodRatio))
     if evidence == 0 {
       errors = 0
       recent = 0

@@ -154,7 +154,8 @@ extension ImageTask {
     }
     guard let text = withoutReasoning(reply.text).flatMap(canonical) else { return nil }
     if self.answer == .text, isRefusal(text) { return nil }
-    var answer = TaskAnswer(text: text, confidence: reply.logprobs.min().map { exp(Double($0)) })
+    var answer = TaskAnswer(
+      text: text, confidence: reply.logprobs.min().map { PortableMath.exp(Double($0)) })
     answer.isTruncated = reply.stop.isTruncated
     return answer
   }

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// Which input a vision-language student needs for a task, measured before it is trained.
 ///
@@ -37,8 +37,9 @@ public struct InputTrial: Codable, Equatable, Sendable {
     public func isAsGood(as other: Input) -> Bool {
       let excess = loss - other.loss
       let count = Double(losses.count)
-      let squares = zip(losses, other.losses).reduce(0) { $0 + pow($1.0 - $1.1 - excess, 2) }
-      return excess <= max(sqrt(squares / max(1, count * (count - 1))), 0.02 * other.loss, 0.05)
+      let squares = zip(losses, other.losses).reduce(0) { $0 + ($1.0 - $1.1 - excess).squared }
+      let standardError = (squares / max(1, count * (count - 1))).squareRoot()
+      return excess <= max(standardError, 0.02 * other.loss, 0.05)
     }
   }
 

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 // Confidence intervals that hold for few images, and at 0 and 100 %. Counts may be fractions, for
 // a sample that is scaled to its effective size.
@@ -23,7 +23,7 @@ func exactInterval(_ successes: Double, of count: Double, tail: Double) -> Close
 func pairedInterval(
   wins: Double, losses: Double, of count: Double, tail: Double
 ) -> ClosedRange<Double> {
-  let z = bisect(0...10) { erfc($0 / 2.squareRoot()) / 2 < tail }
+  let z = bisect(0...10) { PortableMath.erfc($0 / 2.squareRoot()) / 2 < tail }
   func score(_ difference: Double) -> Double {
     let b = (2 * count - wins + losses) * difference - wins - losses
     let root = max(0, b * b + 8 * count * losses * difference * (1 - difference)).squareRoot()
@@ -51,9 +51,9 @@ func sequentialPairedInterval(
       var wealth = 0.0
       for stake in stakes {
         let bet = stake / (1 + difference)
-        let won = log(1 + bet * (1 - difference))
-        let tied = log(1 - bet * difference)
-        wealth += exp(wins * won + ties * tied + losses * log(1 - stake))
+        let won = PortableMath.log(1 + bet * (1 - difference))
+        let tied = PortableMath.log(1 - bet * difference)
+        wealth += PortableMath.exp(wins * won + ties * tied + losses * PortableMath.log(1 - stake))
       }
       return wealth < 2 / risk * Double(stakes.count)
     }
@@ -104,6 +104,7 @@ func betaCDF(_ x: Double, _ a: Double, _ b: Double) -> Double {
     fraction *= c * d
     if abs(c * d - 1) < 1e-12 { break }
   }
-  let logBeta = lgamma(a).0 + lgamma(b).0 - lgamma(a + b).0
-  return exp(a * log(x) + b * log(1 - x) - logBeta) / (a * fraction)
+  let logBeta = PortableMath.logGamma(a) + PortableMath.logGamma(b) - PortableMath.logGamma(a + b)
+  return PortableMath.exp(a * PortableMath.log(x) + b * PortableMath.log(1 - x) - logBeta)
+    / (a * fraction)
 }

@@ -64,6 +64,7 @@ public struct TaskExample: Hashable, Sendable {
     // A choice or a document is complete even at the token limit.
     isTruncated = task.answer == .text && valid.isTruncated
     probabilities = valid.probabilities.map { Float($0) }
-    logprobs = valid.probabilities.max().map { [Float(logprob: log($0))] } ?? reply.logprobs
+    logprobs =
+      valid.probabilities.max().map { [Float(logprob: PortableMath.log($0))] } ?? reply.logprobs
   }
 }

@@ -43,11 +43,13 @@ public struct Thumbnail: Hashable, Sendable {
     let side = Self.side
     /// The pixels that a cell covers, each with its share of the cell.
     func coverage(_ length: Int) -> [[(pixel: Int, weight: Float)]] {
-      (0..<side).map { cell in
+      (0..<side).map { (cell: Int) in
         let start = cell * length
         let end = (cell + 1) * length
-        return (start / side...(end - 1) / side).map { pixel in
-          (pixel, Float(min(end, (pixel + 1) * side) - max(start, pixel * side)) / Float(length))
+        let pixels: ClosedRange<Int> = start / side...(end - 1) / side
+        return pixels.map { (pixel: Int) in
+          let overlap: Int = min(end, (pixel + 1) * side) - max(start, pixel * side)
+          return (pixel, Float(overlap) / Float(length))
         }
       }
     }

@@ -910,7 +910,7 @@ const ProtobufCMessageDescriptor comd__onnx_node__descriptor =
   (ProtobufCMessageInit) comd__onnx_node__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__onnx_attribute__field_descriptors[5] =
+static const ProtobufCFieldDescriptor comd__onnx_attribute__field_descriptors[6] =
 {
   {
     "name",
@@ -949,6 +949,18 @@ static const ProtobufCFieldDescriptor comd__onnx_attribute__field_descriptors[5]
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "s",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__OnnxAttribute, s),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "ints",
     8,
     PROTOBUF_C_LABEL_REPEATED,
@@ -976,16 +988,17 @@ static const ProtobufCFieldDescriptor comd__onnx_attribute__field_descriptors[5]
 static const unsigned comd__onnx_attribute__field_indices_by_name[] = {
   1,   /* field[1] = f */
   2,   /* field[2] = i */
-  3,   /* field[3] = ints */
+  4,   /* field[4] = ints */
   0,   /* field[0] = name */
-  4,   /* field[4] = type */
+  3,   /* field[3] = s */
+  5,   /* field[5] = type */
 };
 static const ProtobufCIntRange comd__onnx_attribute__number_ranges[3 + 1] =
 {
   { 1, 0 },
-  { 8, 3 },
-  { 20, 4 },
-  { 0, 5 }
+  { 8, 4 },
+  { 20, 5 },
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor comd__onnx_attribute__descriptor =
 {
@@ -995,7 +1008,7 @@ const ProtobufCMessageDescriptor comd__onnx_attribute__descriptor =
   "Comd__OnnxAttribute",
   "comd",
   sizeof(Comd__OnnxAttribute),
-  5,
+  6,
   comd__onnx_attribute__field_descriptors,
   comd__onnx_attribute__field_indices_by_name,
   3,  comd__onnx_attribute__number_ranges,

@@ -53,8 +53,9 @@ public func treeSum(_ leaves: [Double]) -> Double {
   precondition(!leaves.isEmpty, "at least 1 number expected")
   var level = leaves
   while level.count > 1 {
-    level = stride(from: 0, to: level.count, by: 2).map { left in
-      left + 1 < level.count ? level[left] + level[left + 1] : level[left]
+    level = stride(from: 0, to: level.count, by: 2).map { (left: Int) -> Double in
+      let right = left + 1
+      return right < level.count ? level[left] + level[right] : level[left]
     }
   }
   return level[0]

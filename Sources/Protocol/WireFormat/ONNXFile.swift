@@ -12,33 +12,32 @@ public func encode(_ graph: ONNXGraph) -> [UInt8] {
     }
     let body = model["graph"].makeChild()
     body["name"].set("classifier")
-    body["input"].set(graph.inputs, write)
-    body["output"].set(graph.outputs, write)
+    body["input"].set(graph.inputs) { write($0, $1, of: .uint8) }
+    body["output"].set(graph.outputs) { write($0, $1, of: .float) }
     body["node"].set(graph.nodes, write)
     body["initializer"].set(graph.constants) { tensor, constant in
       tensor["name"].set(constant.name)
       tensor["dims"].set(constant.shape)
       switch constant.values {
       case .floats(let values):
-        tensor["data_type"].bits = 1
+        tensor["data_type"].bits = UInt64(ONNXGraph.DataType.float.rawValue)
         tensor["raw_data"].bytes = unsafe values.withUnsafeBytes { unsafe Array($0) }
       case .integers(let values):
-        tensor["data_type"].bits = 7
+        tensor["data_type"].bits = UInt64(ONNXGraph.DataType.int64.rawValue)
         tensor["raw_data"].bytes = unsafe values.withUnsafeBytes { unsafe Array($0) }
       }
     }
   }
 }
 
-private func write(_ message: CMessage, _ port: ONNXGraph.Port) {
+private func write(_ message: CMessage, _ port: ONNXGraph.Port, of elements: ONNXGraph.DataType) {
   message["name"].set(port.name)
   let type = message["type"].makeChild()["tensor_type"].makeChild()
-  type["elem_type"].bits = 1
-  type["shape"].makeChild()["dim"].set([0] + port.shape) { axis, length in
-    if length == 0 {
-      axis["dim_param"].set("batch")
-    } else {
-      axis["dim_value"].bits = UInt64(length)
+  type["elem_type"].bits = UInt64(elements.rawValue)
+  type["shape"].makeChild()["dim"].set(port.shape) { dimension, axis in
+    switch axis {
+    case .fixed(let length): dimension["dim_value"].bits = UInt64(length)
+    case .dynamic(let name): dimension["dim_param"].set(name)
     }
   }
 }
@@ -60,6 +59,9 @@ private func write(_ message: CMessage, _ node: ONNXGraph.Node) {
       message["i"].choose()
       message["type"].bits = 2
       message["i"].bits = UInt64(truncatingIfNeeded: value)
+    case .text(let text):
+      message["type"].bits = 3
+      message["s"].set(text)
     case .integers(let values):
       message["type"].bits = 7
       message["ints"].set(values)

@@ -64,6 +64,7 @@ extension Probing {
 
   /// The probabilities of some classes of each head, added up.
   private func probability(of classes: [[Int]], in logprobs: [[Double]]) -> Double {
-    zip(classes, logprobs).flatMap { own, head in own.map { exp(head[$0]) } }.reduce(0, +)
+    zip(classes, logprobs).flatMap { own, head in own.map { PortableMath.exp(head[$0]) } }.reduce(
+      0, +)
   }
 }

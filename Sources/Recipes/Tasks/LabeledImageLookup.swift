@@ -21,6 +21,8 @@ struct LabeledImageLookup {
   /// The same by their name without its extension, and by their file name without it.
   private let byStem: [String: [String]]
   private let byFileStem: [String: [String]]
+  /// The same by the number that is their file name. Spreadsheets drop the leading zeros of IDs.
+  private let byNumber: [UInt64?: [String]]
 
   /// - Parameter names: of all images in the folder.
   init(_ images: ImageFolder, names: [String]) {
@@ -31,6 +33,7 @@ struct LabeledImageLookup {
     byFileName = Dictionary(grouping: names, by: lastPart)
     byStem = Dictionary(grouping: names, by: stem)
     byFileStem = Dictionary(grouping: names) { stem(lastPart(of: $0)) }
+    byNumber = Dictionary(grouping: names) { UInt64(stem(lastPart(of: $0))) }
   }
 
   /// The images that a record may name: one, or two of different content if it is ambiguous.
@@ -75,6 +78,7 @@ struct LabeledImageLookup {
         (byStem[relative] ?? byFileStem[relative] ?? [])
           + existing(Self.extensions.map { beside + "." + $0 })
       },
+      { UInt64(written).flatMap { byNumber[$0] } ?? [] },
     ]
     for rule in rules {
       let found = rule()

@@ -58,7 +58,7 @@ struct TaskLabels {
   /// The records of a file, without the student's own answers.
   private func usableRecords(in path: String, _ log: Logger) -> [Result<LabelRecord, DataProblem>] {
     let all = readLabels(path, encoding: settings.reading.encoding) {
-      task.definition.canonical($0) != nil
+      task.definition.canonicalLabel($0) != nil
     }
     if all.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
     let records = all.filter { (try? $0.get())?.source != .student }
@@ -154,13 +154,15 @@ struct TaskLabels {
   }
 
   private func label(of record: LabelRecord) throws(DataProblem.Kind) -> TaskSplit.Label {
-    guard let text = task.definition.canonical(record.label) else {
-      let allowed = task.definition.choices.map {
-        "one of " + $0.names.prefix(20).joined(separator: ", ")
+    guard let text = task.definition.canonicalLabel(record.label) else {
+      func listed(_ names: [String]) -> String { names.prefix(20).joined(separator: ", ") }
+      let choices = task.definition.choices.map { "one of " + listed($0.names) }
+      let tags = task.definition.allowedTags.map {
+        "as many of these tags as the schema allows: " + listed($0)
       }
       throw .unexpected(
         "label \(String(record.label.prefix(60)).debugDescription)",
-        allowed ?? "a complete document of the schema")
+        choices ?? tags ?? "a complete document of the schema")
     }
     return TaskSplit.Label(text: text, isHuman: record.source == .human)
   }

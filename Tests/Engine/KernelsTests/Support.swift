@@ -34,8 +34,3 @@ func everyCompute() throws -> [Compute] {
   try InstructionSet.supported.map { try Compute(threads: 1, instructionSet: $0) }
     + [try Compute(threads: 3)]
 }
-
-extension InstructionSet {
-  /// Those that this processor supports, slowest first.
-  static var supported: [InstructionSet] { allCases.filter { $0 <= best } }
-}

@@ -28,14 +28,14 @@ struct Label: AsyncParsableCommand {
           --out answers.jsonl --agreement 0.95
         comd label --teacher human --images photos --prompt "Is it damaged?" \\
           --choices intact,damaged --out answers.csv
+        comd label … --out sorted --format links
         comd label … --out a.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
       """)
 
   @OptionGroup(title: "The task, as for `comd run`") var task: SettingsFromOptions
-  @Option(
-    help: ArgumentHelp(
-      "The file to write: JSON Lines, or CSV if it ends in .csv.", valueName: "file"))
+  @Option(help: ArgumentHelp("The file or the folder to write.", valueName: "path"))
   var out: String
+  @OptionGroup var output: FormatOption
   @Option(
     help: ArgumentHelp(
       "The fraction of the images on which the teacher has to agree.", valueName: "fraction"))
@@ -96,7 +96,8 @@ struct Label: AsyncParsableCommand {
     let labeling = try Labeling(
       options, targets: CertificateTargets(agreement: agreement, recall: recallTargets),
       folder: Labeling.runFolder(named: folder, images: options.images, out: out),
-      resultsFrom: others.resultsFrom, out: out, verbosity.reporter(log: logFile))
+      resultsFrom: others.resultsFrom, out: out, format: output.format,
+      verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
     let workers = workers ?? labeling.run.defaultWorkers
     let placement: PredictionPlan.Placement = cluster.map { .cluster(config: $0) } ?? .thisProcess

@@ -5,18 +5,21 @@ import ComdTasks
 
 struct Predict: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Answer one prompt for every image of a folder.",
+    abstract: "Answer one prompt for images, or for every image of some folders.",
     discussion: """
-      Writes one line of JSON per image. After an interruption, or after adding images, rerun the \
-      same command: it answers only those that are missing. Files that cannot be read are skipped \
-      and counted.
+      Writes JSON Lines, CSV, or a folder for each class, and never changes the images. \
+      After an interruption, or after adding images, \
+      rerun the same command: it answers only those that are missing. Files that cannot be read \
+      are skipped and counted.
 
       A student of `comd run --prompt` knows its task, and its confidence is calibrated. Any other \
       model needs --prompt. With --choices, its answer is the most probable choice, corrected for \
       its bias toward some of the words. Do not list the choices in the prompt.
 
       Example:
-        comd predict runs/first/student new-photos --out answers.jsonl
+        comd predict runs/first/student bottle.jpg
+        comd predict runs/first/student january february --out answers.csv
+        comd predict runs/first/student new-photos --out sorted --format links
         comd predict runs/first/student new-photos --out answers.jsonl \\
           --fallback http://gpu-box:8000/v1 --agreement 0.95
         comd predict runs/first/student archive --out all.jsonl \\
@@ -27,10 +30,15 @@ struct Predict: AsyncParsableCommand {
 
   @Argument(help: "A model folder, PEFT adapter, GGUF file, Hub model ID or OpenAI-compatible URL.")
   var model: String
-  @Argument(help: "The folder of images; subfolders are included.", completion: .directory)
-  var images: String
-  @Option(help: ArgumentHelp("The JSON Lines file to write.", valueName: "file"))
-  var out: String
+  @Argument(
+    help: "Image files, or folders of images; subfolders are included.", completion: .file())
+  var images: [String]
+  @Option(
+    help: ArgumentHelp(
+      "The file or the folder to write. Without it, the answers about single files are printed.",
+      valueName: "path"))
+  var out: String?
+  @OptionGroup var output: FormatOption
   @OptionGroup(title: "The task, unless the model has its own") var asked: TaskOptions
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @Option(help: "Use this many worker processes on this machine, instead of this process.")
@@ -45,9 +53,11 @@ struct Predict: AsyncParsableCommand {
 
   func validate() throws {
     if !Teacher(model).isEndpoint { try requireModel("the model", model) }
-    try requireFile("the folder of images", images)
-    if ["csv", "tsv", "parquet", "xlsx"].contains(URL(filePath: out).pathExtension.lowercased()) {
-      throw ValidationError("--out is written as JSON Lines: use a name such as answers.jsonl.")
+    for path in images { try requireFile("the images", path) }
+    if let out {
+      try validating { _ = try PredictionOutput(out, format: output.format) }
+    } else {
+      try requirePrintable()
     }
     try require("--workers", workers, in: 1...256)
     try requireFile("--cluster", cluster)
@@ -56,7 +66,23 @@ struct Predict: AsyncParsableCommand {
     }
   }
 
+  /// Printed answers cannot be resumed from, so they must not take long or cost money.
+  private func requirePrintable() throws {
+    if let folder = images.first(where: { access($0 + "/.", F_OK) == 0 }) {
+      throw ValidationError("\(folder) is a folder: pass --out, such as --out answers.csv.")
+    }
+    if Teacher(model).isEndpoint || teacher.fallback != nil {
+      throw ValidationError("Pass --out: the teacher's answers are kept beside it.")
+    }
+    if output.format != nil { throw ValidationError("--format needs --out.") }
+  }
+
   func run() async throws {
+    let scratch = out == nil ? try ScratchFolder(for: "answers") : nil
+    defer { scratch?.remove() }
+    let destination = try PredictionOutput(
+      out ?? "\(scratch?.path ?? "")/answers.jsonl", format: output.format)
+    let inputs = ImageInputs(images)
     var request = PredictionPlan.Request()
     request.task = try ImageTask(
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
@@ -65,8 +91,8 @@ struct Predict: AsyncParsableCommand {
     request.calibrates = asked.calibration
     request.maxRequests = teacher.maxTeacherRequests
     request.imageOptions = asked.imageOptions
-    request.files = (images, out)
-    var fallback = try teacher.make(keepingIn: teacherAnswersFile(beside: out))
+    request.files = (inputs, destination.predictions)
+    var fallback = try teacher.make(keepingIn: teacherAnswersFile(beside: destination.predictions))
     fallback?.stopsOnFailure = true
     let plan = try PredictionPlan(
       fallback == nil ? teacher.endpoint.teacher(model, "the model's URL") : Teacher(model),
@@ -74,7 +100,18 @@ struct Predict: AsyncParsableCommand {
     let placement: PredictionPlan.Placement =
       workers.map { .localWorkers($0) } ?? cluster.map { .cluster(config: $0) } ?? .thisProcess
     do {
-      try await untilStopped { _ = try await plan.predict(folder: images, to: out, on: placement) }
+      guard out == nil else {
+        return try await untilStopped {
+          try await destination.write(plan, about: inputs, on: placement)
+        }
+      }
+      let file = destination.predictions
+      try await untilStopped {
+        _ = try await plan.predict(inputs, to: file, isTemporary: true, on: placement)
+      }
+      for line in try String(contentsOfFile: file, encoding: .utf8).split(separator: "\n") {
+        printAnswer(String(line))
+      }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")
     }

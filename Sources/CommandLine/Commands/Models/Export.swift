@@ -13,7 +13,9 @@ struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Export a classifier to ONNX, or a run's latest checkpoint as a model or an adapter.",
     discussion: """
-      A classifier is written as one ONNX file, whose metadata has its labels and preprocessing.
+      A classifier is written as one ONNX file, which takes decoded pixels of any size, and \
+      resizes and normalizes them. In Python, `comd.load` runs it without this program. See \
+      docs/onnx.md.
 
       With --dir, it works while the run is in progress. Once a training run has finished, its \
       student is saved in the run's folder and needs no export. --model is the student that the \
@@ -39,6 +41,12 @@ struct Export: ParsableCommand {
   var precision = StoredAs.f32
   @Flag(help: "Write a PEFT adapter instead of merged weights.")
   var peft = false
+  @Flag(
+    help: """
+      Leave the resizing out of the ONNX file, for GPU providers that cannot resize with \
+      antialiasing.
+      """)
+  var noResize = false
   @Option(help: "The output folder, or the ONNX file.")
   var out: String
   @OptionGroup var facts: FactOptions
@@ -56,6 +64,7 @@ struct Export: ParsableCommand {
     }
     if let model { try requireModel("--model", model) }
     guard isONNX else {
+      if noResize { throw ValidationError("--no-resize applies only to ONNX.") }
       return try validating { try requireNew("--out", folder: out, isModelFile) }
     }
     guard model == nil, iteration == nil, !peft, precision == .f32 else {
@@ -77,7 +86,8 @@ struct Export: ParsableCommand {
 
   func run() throws {
     guard let dir, !isONNX else {
-      let metadata = try exportONNX(of: student ?? "\(dir ?? "")/student", to: out, terminal)
+      let metadata = try exportONNX(
+        of: student ?? "\(dir ?? "")/student", to: out, resizes: !noResize, terminal)
       let lines = metadata.sorted(by: <).map { "  \($0): \($1)" }
       return try facts.show(metadata, or: ([out] + lines).joined(separator: "\n"))
     }

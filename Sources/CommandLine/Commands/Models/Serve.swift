@@ -6,6 +6,7 @@ import Comd
 import ComdDomain
 import Foundation
 import ComdInference
+import ComdJSON
 import ComdTasks
 import ComdTransformer
 
@@ -16,10 +17,12 @@ struct Serve: AsyncParsableCommand {
       Accepts chat completion requests with text and images. Stop it with Ctrl-C.
 
       A student of `comd run --prompt` answers its task if the message is only an image. The \
-      response then also has `task`, with the confidence and who answered.
+      response then also has `task`, with the confidence and who answered. An image that is \
+      uploaded to /predict gets the JSON that `comd predict` would write.
 
       Example:
         comd serve runs/first/student --port 8000
+        curl localhost:8000/predict -F image=@bottle.jpg
         comd serve runs/first/student --fallback http://gpu-box:8000/v1 \\
           --agreement 0.95
         curl localhost:8000/v1/chat/completions -d \\
@@ -122,7 +125,8 @@ extension ServedTask {
         reply.text = prediction.answer
         return Reply(
           reply, confidence: prediction.confidence, source: prediction.source.rawValue,
-          fallback: prediction.fallback?.rawValue)
+          fallback: prediction.fallback?.rawValue,
+          prediction: prediction.json(image: nil, predictor.task).encoded(indented: false))
       }
     }
   }

@@ -48,7 +48,9 @@ extension JobBoard {
           ? usual[entry.job.request.model].map {
             $0 * max(entry.job.request.maxTokens, 1)
           } : nil
-        let by = now - lease.since - max(min(time ?? aloneMax, aloneMax), timing.speculateAfter)
+        let allowed = max(min(time ?? aloneMax, aloneMax), timing.speculateAfter)
+        let elapsed: Duration = now - lease.since
+        let by = elapsed - allowed
         if by > .zero { late.append((id, by)) }
       }
     }

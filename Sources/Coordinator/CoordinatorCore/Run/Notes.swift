@@ -109,14 +109,23 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
       "\(worker.name) cannot reach \(peer.worker.name) at \(peer.reason). Is the port open?"
     case .reachable(let worker, let peer): "\(worker.name) can reach \(peer.name) again"
     case .membersChanged(let training, let step, let members, let excess, let new, let gone):
-      "\(training) step \(step) has \(members) member\(members == 1 ? "" : "s")"
-        + (new.isEmpty ? "" : "; new: " + new.map(\.description).joined(separator: ", "))
-        + (gone.isEmpty ? "" : "; gone: " + gone.map(\.description).joined(separator: ", "))
-        + (excess > 0.005
-          ? "; \(Int((excess * 100).rounded())) % more traffic than with even sharding" : "")
+      "\(training) step \(step) has " + Self.membership(members, excess, new: new, gone: gone)
     case .phase(let phase): "phase: \(phase.title)"
     case .aborted(let failure): "aborting the run: \(failure)"
     }
+  }
+
+  private static func membership(
+    _ count: Int, _ excessTraffic: Double, new: [WorkerID], gone: [GoneMember]
+  ) -> String {
+    var clauses = [count == 1 ? "1 member" : "\(count) members"]
+    if !new.isEmpty { clauses.append("new: " + new.map(\.description).joined(separator: ", ")) }
+    if !gone.isEmpty { clauses.append("gone: " + gone.map(\.description).joined(separator: ", ")) }
+    if excessTraffic > 0.005 {
+      let percent = Int((excessTraffic * 100).rounded())
+      clauses.append("\(percent) % more traffic than with even sharding")
+    }
+    return clauses.joined(separator: "; ")
   }
 }
 

@@ -9,7 +9,7 @@
 // checks their arguments. All matrices are row-major f32; "ld" is the distance between rows in
 // floats.
 
-/// Vector instructions, slowest first.
+/// Vector instructions; those of each architecture are slowest first.
 typedef enum {
   CK_ISA_PORTABLE = 0,
   CK_ISA_AVX2 = 1,
@@ -17,6 +17,8 @@ typedef enum {
   CK_ISA_AVX512_VNNI = 3,
   CK_ISA_AVX512_BF16 = 4,
   CK_ISA_AVX512_AMX = 5,
+  CK_ISA_NEON = 6,
+  CK_ISA_NEON_DOTPROD = 7,
 } ck_isa;
 
 /// The best that this processor and its operating system support.

@@ -1,4 +1,4 @@
-internal import Glibc
+import ComdModelTypes
 
 /// How rotary angles are scaled for long contexts.
 public enum RopeScaling: Hashable, Sendable {
@@ -29,7 +29,7 @@ extension RopeScaling {
     case .linear(let factor): return Array(repeating: factor, count: half)
     case .llama3(let factor, let low, let high, let originalContext):
       return (0..<half).map { pair in
-        let wavelength = 2 * Double.pi * pow(base, Double(2 * pair) / Double(headSize))
+        let wavelength = 2 * Double.pi * PortableMath.pow(base, Double(2 * pair) / Double(headSize))
         // How many full rotations the pair makes within the original context.
         let turns = Double(originalContext) / wavelength
         if turns > high { return 1 }

@@ -1,5 +1,5 @@
 internal import CComdImages
-internal import Glibc
+import ComdModelTypes
 
 /// The filters of Pillow that image processors use, with Pillow's numbers.
 public enum ResampleFilter: Int, Hashable, Sendable {
@@ -20,7 +20,7 @@ public enum ResampleFilter: Int, Hashable, Sendable {
     let x = abs(offset)
     switch self {
     case .lanczos:
-      func sinc(_ x: Double) -> Double { x == 0 ? 1 : sin(x * .pi) / (x * .pi) }
+      func sinc(_ x: Double) -> Double { x == 0 ? 1 : PortableMath.sin(x * .pi) / (x * .pi) }
       return x < 3 ? sinc(x) * sinc(x / 3) : 0
     case .bilinear: return x < 1 ? 1 - x : 0
     case .bicubic:

@@ -8,7 +8,7 @@ import ComdModelTypes
 /// - Precondition: the elements fit, and the encoding is not `.other`.
 /// - Source: ggml-quants.c, `dequantize_row_*`; block layouts in ggml-common.h.
 func dequantize(
-  _ bytes: Span<UInt8>, _ encoding: TensorEncoding, into target: inout MutableSpan<Float>,
+  _ bytes: Span<UInt8>, _ encoding: TensorEncoding, into target: UnsafeMutableBufferPointer<Float>,
   at start: Int
 ) {
   let blocks = bytes.count / encoding.bytesPerBlock
@@ -17,16 +17,12 @@ func dequantize(
       && start + blocks * encoding.elementsPerBlock <= target.count,
     "stored elements do not fit")
   if let form = encoding.quantization {
-    decodeBlocks(bytes, encoding, form, into: &target, at: start)
+    unsafe decodeBlocks(bytes, encoding, form, into: target, at: start)
     return
   }
   unsafe bytes.withUnsafeBytes { source in
-    unsafe target.withUnsafeMutableBufferPointer { target in
-      unsafe decodeNumbers(
-        source, encoding,
-        into: UnsafeMutableBufferPointer(
-          rebasing: target[start..<start + blocks]))
-    }
+    unsafe decodeNumbers(
+      source, encoding, into: UnsafeMutableBufferPointer(rebasing: target[start..<start + blocks]))
   }
 }
 
@@ -64,7 +60,7 @@ private func decodeNumbers(
 /// Decodes quantised blocks as defined in `QuantizationFormat`.
 private func decodeBlocks(
   _ bytes: Span<UInt8>, _ encoding: TensorEncoding, _ form: QuantizationFormat,
-  into target: inout MutableSpan<Float>, at start: Int
+  into target: UnsafeMutableBufferPointer<Float>, at start: Int
 ) {
   let elements = encoding.elementsPerBlock
   var row = QuantizedRow(form, columns: elements)
@@ -76,7 +72,7 @@ private func decodeBlocks(
       let scale = row.scale(ofBlock: index / form.block)
       let code = Float(form.value(of: byte))
       // Without offsets nothing is added, because `+ 0` would turn −0 into +0.
-      target[start + block * elements + index] =
+      unsafe target[start + block * elements + index] =
         form.hasOffsets ? scale * code + row.offset(ofBlock: index / form.block) : scale * code
     }
   }

@@ -14,10 +14,10 @@ public struct TensorRows: Sendable {
   public func read(_ row: Int, into target: UnsafeMutableBufferPointer<Float>) {
     precondition((0..<count).contains(row), "row \(row) of \(count)")
     precondition(target.count == columns, "\(columns) elements expected")
-    var span = unsafe target.mutableSpan
     entry.file.withBytes(entry.bytes(ofRow: row, rows: count)) { bytes in
-      dequantize(bytes, entry.encoding, into: &span, at: 0)
+      unsafe dequantize(bytes, entry.encoding, into: target, at: 0)
     }
+    var span = unsafe target.mutableSpan
     entry.update?.apply(to: &span, firstRow: row)
   }
 
@@ -68,8 +68,10 @@ extension TensorStore {
     precondition(entry.update == nil || shape.count == 2, "\(name) is not a matrix")
     var values = [Float](repeating: 0, count: columns)
     entry.forEachRow { row, bytes in
+      unsafe values.withUnsafeMutableBufferPointer {
+        unsafe dequantize(bytes, entry.encoding, into: $0, at: 0)
+      }
       var span = values.mutableSpan
-      dequantize(bytes, entry.encoding, into: &span, at: 0)
       entry.update?.apply(to: &span, firstRow: row)
       use(row, values)
     }

@@ -80,18 +80,19 @@ public struct TensorStore: Sendable {
   ) throws(FormatError) {
     let entry = try decodable(name, shape: shape)
     precondition(target.count == shape.reduce(1, *), "target has another size than \(name)")
-    if entry.interleavedHeadSize == nil {
-      entry.file.withBytes(entry.bytes) { bytes in
-        dequantize(bytes, entry.encoding, into: &target, at: 0)
+    func decode(_ range: Range<Int>, at start: Int) {
+      unsafe target.withUnsafeMutableBufferPointer { target in
+        entry.file.withBytes(range) {
+          unsafe dequantize($0, entry.encoding, into: target, at: start)
+        }
       }
+    }
+    if entry.interleavedHeadSize == nil {
+      decode(entry.bytes, at: 0)
     } else if !target.isEmpty {
       let rows = shape[0]
       let columns = target.count / rows
-      for row in 0..<rows {
-        entry.file.withBytes(entry.bytes(ofRow: row, rows: rows)) { bytes in
-          dequantize(bytes, entry.encoding, into: &target, at: row * columns)
-        }
-      }
+      for row in 0..<rows { decode(entry.bytes(ofRow: row, rows: rows), at: row * columns) }
     }
     if entry.added != 0 {
       for index in target.indices { target[index] -= entry.added }

@@ -3,23 +3,29 @@ public import ComdKernels
 public import ComdModelTypes
 
 extension Model {
-  /// A classifier as an ONNX graph. Its input `pixel_values` is (batch, 3, side, side), as the
-  /// image processor gives it. Its outputs are `logits`, (batch, classes of all heads), and the
+  /// A classifier as an ONNX graph, with its preprocessing. Its input `images` is RGB in uint8,
+  /// (batch, height, width, 3). Its outputs are `logits`, (batch, classes of all heads), and the
   /// softmax of each head.
   ///
   /// - Parameters:
   ///   - outputs: the name of each head's output.
+  ///   - resizes: if false, the images must already have the size of the encoder's input.
   ///   - served: the same model as it is loaded for inference. The graph has the weights that this
   ///     one has after rounding, because the heads were fitted to them.
-  /// - Precondition: the model is a classifier with heads, and `isTrainable`.
-  public func onnxGraph(outputs: [String], served: Model, on compute: Compute) -> ONNXGraph {
+  /// - Precondition: the model is a classifier with heads, and `isTrainable`. Its image
+  ///   processor's filter is bicubic.
+  public func onnxGraph(outputs: [String], resizes: Bool, served: Model, on compute: Compute)
+    -> ONNXGraph
+  {
     guard let config = config.classifier, let tower = visionTensors(), let last = tower.outputNorm,
-      let heads = LinearTensors(headsOf: config, layout.taker(of: parameters)), isTrainable
+      let heads = LinearTensors(headsOf: config, layout.taker(of: parameters)), let imageProcessor,
+      isTrainable
     else { preconditionFailure("a classifier with heads expected") }
     let encoder = config.encoder
     let builder = GraphBuilder(served, on: compute)
     let pooling = PoolingTensors(config, layout.taker(of: parameters))
-    var x = builder.embed("pixel_values", tower)
+    let images = resizes ? builder.resize("images") : "images"
+    var x = builder.embed(builder.normalize(images, imageProcessor), tower)
     var features = [String]()
     for (index, layer) in tower.layers.enumerated() {
       x = builder.layer(x, layer)
@@ -32,19 +38,22 @@ extension Model {
         features.append(builder.slice(tokens, 0..<1, axis: 1))
       }
       let patches = builder.slice(tokens, first..<first + encoder.patchCount, axis: 1)
-      features.append(builder.graph.add("ReduceMean", patches, with: ["axes": .integers([1])]))
+      features.append(builder.graph.add("ReduceMean", patches, builder.integers([1])))
     }
     let joined = features.dropFirst().reduce(features[0]) {
       builder.graph.add("Concat", $0, $1, with: ["axis": .integer(2)])
     }
     let logits = builder.linear(builder.reshape(joined, [0, config.featureCount]), heads)
     builder.graph.add("Identity", logits, as: "logits")
-    builder.graph.inputs = [("pixel_values", [3, encoder.imageSize, encoder.imageSize])]
-    builder.graph.outputs = [("logits", [config.classCount])]
+    let batch = ONNXGraph.Axis.dynamic("batch")
+    let side = ONNXGraph.Axis.fixed(encoder.imageSize)
+    let size = resizes ? [.dynamic("height"), .dynamic("width")] : [side, side]
+    builder.graph.inputs = [("images", [batch] + size + [.fixed(3)])]
+    builder.graph.outputs = [("logits", [batch, .fixed(config.classCount)])]
     for (name, range) in zip(outputs, LinearHeads(self)?.ranges ?? []) {
       let own = builder.slice(logits, range, axis: 1)
       builder.graph.add("Softmax", own, as: name)
-      builder.graph.outputs.append((name, [range.count]))
+      builder.graph.outputs.append((name, [batch, .fixed(range.count)]))
     }
     return builder.graph
   }
@@ -66,6 +75,46 @@ private final class GraphBuilder {
     config = tower
     coded = served.coded
     self.compute = compute.with(matmul: served.matmulFormat)
+  }
+
+  /// `Image.resized` with the bicubic filter: (batch, height, width, 3) in uint8 becomes
+  /// (batch, side, side, 3).
+  ///
+  /// Pixels are rounded and clipped after each direction, so their order matters for fine patterns.
+  /// `Resize` starts with the horizontal one. A first node therefore resizes the height of those
+  /// images for which Pillow starts with it, and leaves the others as they are.
+  func resize(_ images: String) -> String {
+    let shape = graph.add("Shape", images)
+    let batch = slice(shape, 0..<1, axis: 0)
+    let height = slice(shape, 1..<2, axis: 0)
+    let width = slice(shape, 2..<3, axis: 0)
+    let side = integers([config.imageSize])
+    func resized(_ x: String, _ height: String, _ width: String) -> String {
+      let sizes = graph.add(
+        "Concat", batch, height, width, integers([3]), with: ["axis": .integer(0)])
+      return graph.add(
+        "Resize", x, "", "", sizes,
+        with: [
+          "mode": .text("cubic"), "cubic_coeff_a": .float(-0.5), "antialias": .integer(1),
+          "exclude_outside": .integer(1),
+        ])
+    }
+    let lostRows = apply("Sub", height, side)
+    let lostColumns = apply("Max", apply("Sub", width, side), integers([0]))
+    let startsWithHeight = apply("Greater", lostRows, apply("Add", lostColumns, lostColumns))
+    let firstHeight = graph.add("Where", startsWithHeight, side, height)
+    return resized(resized(images, firstHeight, width), side, side)
+  }
+
+  /// Turns (batch, side, side, 3) in uint8 into the pixel values (batch, 3, side, side).
+  func normalize(_ images: String, _ processor: ImageProcessor) -> String {
+    var x = graph.add("Cast", images, with: ["to": .integer(ONNXGraph.DataType.float.rawValue)])
+    if let factor = processor.rescaleFactor { x = times(x, Float(factor)) }
+    if let normalization = processor.normalization {
+      x = apply("Sub", x, constant(normalization.mean.map(Float.init)))
+      x = apply("Div", x, constant(normalization.deviation.map(Float.init)))
+    }
+    return transpose(x, [0, 3, 1, 2])
   }
 
   func embed(_ pixels: String, _ tower: VisionTensors<FloatBuffer>) -> String {
@@ -183,7 +232,7 @@ private final class GraphBuilder {
     graph.constant(.floats(values), shape: shape ?? [values.count])
   }
 
-  private func integers(_ values: [Int]) -> String {
+  func integers(_ values: [Int]) -> String {
     graph.constant(.integers(values), shape: [values.count])
   }
 }

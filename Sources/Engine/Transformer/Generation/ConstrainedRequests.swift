@@ -1,4 +1,3 @@
-import Foundation
 import ComdModelTypes
 
 /// Requests with constrained decoding. Each is split into one request per reachable branch of its
@@ -69,7 +68,7 @@ struct ConstrainedRequests {
     let known = entry.tree.branches.indices.map { entry.known[$0]?.logProbabilities }
     whole.probabilities = entry.tree.probabilities(known, temperature: entry.temperature)
     let reported = entry.tree.probabilities(known, temperature: entry.reportedTemperature)
-    whole.choiceLogprobs = reported.map { log($0) }
+    whole.choiceLogprobs = reported.map { PortableMath.log($0) }
     return .ended(Generator.Ended(id: id, result: .success(whole), cost: entry.cost))
   }
 

@@ -1,5 +1,4 @@
 import ComdModelTypes
-import Foundation
 import ComdKernels
 
 /// How the tokens of one answer are sampled.
@@ -103,11 +102,17 @@ struct Sampler {
   private mutating func draw(_ weights: inout [Double], best: Int32) -> Int32 {
     let largest = weights[Int(best)]
     let least = topKThreshold(weights)
-    var total = 0.0
-    for id in weights.indices {
-      weights[id] = weights[id] < least ? 0 : exp((weights[id] - largest) / parameters.temperature)
-      total += weights[id]
+    let temperature = parameters.temperature
+    if least == -.infinity {
+      for id in weights.indices { weights[id] = (weights[id] - largest) / temperature }
+      PortableMath.exp(inPlace: &weights)
+    } else {
+      for id in weights.indices {
+        weights[id] =
+          weights[id] < least ? 0 : PortableMath.exp((weights[id] - largest) / temperature)
+      }
     }
+    let total = weights.reduce(0, +)
     let point = stream.unit()
     guard parameters.topP < 1 else {
       return walk(weights.indices, weights, to: point * total) ?? best
@@ -194,8 +199,8 @@ func tokenChoice(
 ///   - best: the index of the largest logit.
 func logProbabilities(of tokens: [Int32], in logits: FloatBuffer, best: Int32) -> [Double] {
   let largest = Double(logits[Int(best)])
-  var total = 0.0
-  for id in 0..<logits.count { total += exp(Double(logits[id]) - largest) }
-  let scale = largest + log(total)
+  var weights = logits.array.map { Double($0) - largest }
+  PortableMath.exp(inPlace: &weights)
+  let scale = largest + PortableMath.log(weights.reduce(0, +))
   return tokens.map { Double(logits[Int($0)]) - scale }
 }

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// The replies that constrained decoding allows, as a tree of their tokens.
 ///
@@ -127,17 +127,19 @@ public struct TokenTree: Sendable {
   private func weights(
     _ values: [Double], mayEnd: Bool, _ temperature: Double
   ) -> (next: [Double], end: Double) {
-    let others = 1 - values.reduce(0) { $0 + exp($1) }
-    let all = values + (mayEnd ? [log(max(others, .leastNormalMagnitude))] : [])
+    let others = 1 - values.reduce(0) { $0 + PortableMath.exp($1) }
+    let all = values + (mayEnd ? [PortableMath.log(max(others, .leastNormalMagnitude))] : [])
     if scoring == .sequences {
       return (
-        values.map { exp($0 / temperature) }, mayEnd ? exp(all[values.count] / temperature) : 0
+        values.map { PortableMath.exp($0 / temperature) },
+        mayEnd ? PortableMath.exp(all[values.count] / temperature) : 0
       )
     }
     // Relative to the largest, so that tokens that are all unlikely do not underflow.
     let largest = all.max() ?? 0
     let weights = all.map { value in
-      temperature == 0 ? (value == largest ? 1 : 0) : exp((value - largest) / temperature)
+      temperature == 0
+        ? (value == largest ? 1 : 0) : PortableMath.exp((value - largest) / temperature)
     }
     let sum = weights.reduce(0, +)
     let shares = weights.map { $0 / sum }

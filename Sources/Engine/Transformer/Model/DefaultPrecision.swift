@@ -23,8 +23,8 @@ extension ModelOutline {
 extension InstructionSet {
   fileprivate func fastestPrecision(allows8Bit: Bool) -> Precision {
     switch self {
-    case .portable: .f32
-    case .avx2, .avx512, .avx512vnni: allows8Bit ? .w8a8 : .f32
+    case .portable, .neon: .f32
+    case .avx2, .avx512, .avx512vnni, .neonDotProduct: allows8Bit ? .w8a8 : .f32
     case .avx512bf16: allows8Bit ? .w8a8 : .bf16
     // w8a8 does not use the matrix unit.
     case .avx512amx: .bf16

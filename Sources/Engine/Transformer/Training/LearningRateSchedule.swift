@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// Linear warm-up from 0, then half a cosine down to 0.
 ///
@@ -28,7 +28,7 @@ public struct LearningRateSchedule: Hashable, Sendable {
     if step < warmup { return base * Double(step) / Double(warmup) }
     if step >= stepsTotal { return 0 }
     let progress = Double(step - warmup) / Double(stepsTotal - warmup)
-    return base * 0.5 * (1 + cos(.pi * progress))
+    return base * 0.5 * (1 + PortableMath.cos(.pi * progress))
   }
 }
 

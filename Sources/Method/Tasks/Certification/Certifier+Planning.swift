@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 // Which images the teacher gets next. A round either *chooses* the most likely errors, which lowers
 // their number, or *draws* images at random, which bounds it. The student's confidence only steers
@@ -188,7 +188,7 @@ extension Certifier {
     let probabilities = errorProbabilities(of: ranking, for: claim)
 
     // To show at most n errors, the sample has to refute that there are n + 1.
-    let evidenceNeeded = -log(sample.riskPerClaim)
+    let evidenceNeeded = -PortableMath.log(sample.riskPerClaim)
     let forecast = RequestForecast(probabilities, allowed: unmet.allowedErrors) { errorsFound in
       let evidence = claim.count.evidence(against: Double(unmet.allowedErrors + 1) + errorsFound)
       return max(Self.minMissingEvidence, evidenceNeeded - evidence)
@@ -251,7 +251,7 @@ extension Certifier {
       let expectedHits = expectedErrors / Double(probabilities.count) * Double(finalDraws)
       // After h hits, the bound is about h + h * odds / 2 + log(1 / risk) / odds hits, where
       // odds = bet / (1 - bet). These odds minimize it.
-      let odds = (-2 * log(sample.riskPerClaim) / expectedHits).squareRoot()
+      let odds = (-2 * PortableMath.log(sample.riskPerClaim) / expectedHits).squareRoot()
       bet = max(bet, odds / (1 + odds))
     }
     return min(Self.betRange.upperBound, max(Self.betRange.lowerBound, bet))

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// An upper bound on how many of the unseen images of a finite set are *hits*, such as the
 /// student's errors. It holds at all times at once, so it may be looked at after every image.
@@ -61,7 +61,7 @@ struct CountBound: Codable, Equatable, Sendable {
       let hitsBeforeDraw = Double(found - draw.found) + hits
       let hitRate = min(1, hitsBeforeDraw / Double(draw.unseen))
       let payout = draw.isHit ? 1 - draw.bet : 1
-      logWealth += log(payout / (1 - draw.bet * hitRate))
+      logWealth += PortableMath.log(payout / (1 - draw.bet * hitRate))
     }
     return logWealth
   }
@@ -74,7 +74,7 @@ struct CountBound: Codable, Equatable, Sendable {
     var high = unseen
     while low < high {
       let middle = (low + high + 1) / 2
-      if evidence(against: Double(middle)) >= -log(risk) {
+      if evidence(against: Double(middle)) >= -PortableMath.log(risk) {
         high = middle - 1
       } else {
         low = middle

@@ -1,4 +1,4 @@
-import Foundation
+import ComdModelTypes
 
 /// The fewest requests that are expected to show that a set has at most so many hits left: first
 /// for the most likely hits, and then for a random sample of the rest. See `CountBound`.
@@ -15,7 +15,7 @@ struct RequestForecast: Sendable {
   ///     been found.
   init(
     _ probabilities: [Float], allowed: Int,
-    missingEvidence: (Double) -> Double = { _ in -log(Certificate.risk(after: 0)) }
+    missingEvidence: (Double) -> Double = { _ in -PortableMath.log(Certificate.risk(after: 0)) }
   ) {
     let count = probabilities.count
     let expectedHits = probabilities.reduce(0) { $0 + Double($1) }
@@ -43,5 +43,5 @@ struct RequestForecast: Sendable {
 
 /// The Kullback-Leibler divergence between two Bernoulli distributions, in nats.
 private func divergence(_ p: Double, from q: Double) -> Double {
-  p * log(p / q) + (1 - p) * log((1 - p) / (1 - q))
+  p * PortableMath.log(p / q) + (1 - p) * PortableMath.log((1 - p) / (1 - q))
 }

@@ -115,10 +115,11 @@ struct  Comd__OnnxAttribute
 {
   ProtobufCMessage base;
   ProtobufCBinaryData name;
+  ProtobufCBinaryData s;
   size_t n_ints;
   uint64_t *ints;
   /*
-   * 1: f, 2: i, 7: ints
+   * 1: f, 2: i, 3: s, 7: ints
    */
   uint64_t type;
   Comd__OnnxAttribute__ScalarCase scalar_case;
@@ -129,7 +130,7 @@ struct  Comd__OnnxAttribute
 };
 #define COMD__ONNX_ATTRIBUTE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__onnx_attribute__descriptor) \
-    , {0,NULL}, 0,NULL, 0, COMD__ONNX_ATTRIBUTE__SCALAR__NOT_SET, {0} }
+    , {0,NULL}, {0,NULL}, 0,NULL, 0, COMD__ONNX_ATTRIBUTE__SCALAR__NOT_SET, {0} }
 
 
 struct  Comd__OnnxTensor

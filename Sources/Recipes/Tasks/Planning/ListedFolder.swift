@@ -117,11 +117,13 @@ extension DrawnSplit.Exclusion {
 
 extension ImageListing {
   /// Lists a folder, and keeps only the names that come first in the order of `randomKey`.
-  package static func sample(_ count: Int, of folder: String, seed: UInt64) throws -> (
+  package static func sample(
+    _ count: Int, of folder: String, members: Set<String>? = nil, seed: UInt64
+  ) throws -> (
     listing: ImageListing, names: [String]
   ) {
     var kept: [(UInt64, String)] = []
-    let listing = try ImageListing(folder: folder) { name in
+    let listing = try ImageListing(folder: folder, members: members) { name in
       kept.append((randomKey(of: name.text, seed: seed), name.text))
       if kept.count > 2 * count { kept = Array(kept.sorted(by: <).prefix(count)) }
       return true

@@ -1,0 +1,106 @@
+import ComdBlobStore
+import ComdDomain
+import ComdExecutors
+import Foundation
+import ComdLocations
+import ComdRecipes
+
+/// The file or the class folders that `--out` names.
+///
+/// The output is replaced as a whole, and only if it is still as comd has written it:
+/// `PATH.settings` has its fingerprint.
+struct AnswerOutput: Sendable {
+  /// A function that passes each line of the output to its argument.
+  typealias Lines = ((AnswerLine) throws -> Void) throws -> Void
+
+  let path: String
+  private let format: OutputFormat
+  private let images: ImageInputs
+  /// Nil if the output is a file.
+  private let classFolders: ClassFolders?
+  private static let fingerprintsKey = "sha256"
+
+  /// Checks everything that can be checked before the answers are computed.
+  ///
+  /// - Parameter choices: those of the task, if it has any.
+  /// - Throws: `invalidInput` if the output has other content or has been edited, or if the task or
+  ///   the place does not allow class folders.
+  init(_ path: String, _ format: OutputFormat, images: ImageInputs, choices: [String]?) throws {
+    self.format = format
+    self.images = images
+    if format.makesClassFolders {
+      // Its settings are beside it, so its name must not end in a slash or a dot.
+      self.path = absolutePath(path)
+      classFolders = try ClassFolders(
+        at: self.path, copies: format == .copies, images: images, choices: choices)
+    } else {
+      self.path = path
+      classFolders = nil
+      try requireRegularOrAbsent("--out", path)
+    }
+    try requireRegularOrAbsent("--out", settingsPath)
+    try requireNoLink(settingsPath)
+    try makeFolder(URL(filePath: self.path).deletingLastPathComponent().path)
+    _ = try ownFingerprint()
+  }
+
+  private var settingsPath: String { path + ".settings" }
+
+  /// Writes the output beside its place, and then moves it there.
+  func replace(_ reporter: Reporter, with lines: Lines) throws {
+    let target = resolved(path)
+    let partial = target + ".comd-partial"
+    try? FileManager.default.removeItem(atPath: partial)
+    defer { try? FileManager.default.removeItem(atPath: partial) }
+    if let classFolders {
+      try classFolders.write(lines, to: partial, reporter)
+    } else {
+      try writeFile(lines, to: partial)
+    }
+    // Both fingerprints are recorded, because the process may be killed before the move.
+    let fingerprints = try [ownFingerprint(), fingerprint(of: partial)].compactMap(\.self)
+    let settings = [
+      Self.fingerprintsKey: fingerprints.joined(separator: " "),
+      predictedFolderKey: resolved(images.root),
+    ]
+    try write(JSONEncoder().encode(settings), toFile: settingsPath)
+    if let classFolders { return try classFolders.replace(by: partial) }
+    guard rename(partial, target) == 0 else { throw FileError(path, errno) }
+  }
+
+  private func writeFile(_ lines: Lines, to partial: String) throws {
+    let file = try openToAppend(partial)
+    var buffer = Array((format == .csv ? AnswerLine.csvHeader + "\n" : "").utf8)
+    try lines { line in
+      buffer += format == .csv ? line.csv : line.json
+      buffer.append(UInt8(ascii: "\n"))
+      if buffer.count < 1 << 16 { return }
+      try file.write(contentsOf: buffer)
+      buffer = []
+    }
+    try file.write(contentsOf: buffer)
+    try file.synchronize()
+  }
+
+  /// Nil if the file or the folder is empty or absent.
+  private func fingerprint(of path: String) throws -> String? {
+    if classFolders != nil { return try ClassFolders.fingerprint(of: resolved(path)) }
+    var status = stat()
+    if stat(path, &status) != 0 || status.st_size == 0 { return nil }
+    return try Digest(ofFile: path).hex
+  }
+
+  /// The fingerprint of the output as it is now, which has to be one that comd has recorded.
+  private func ownFingerprint() throws -> String? {
+    guard let found = try fingerprint(of: path) else { return nil }
+    let settings = FileManager.default.contents(atPath: settingsPath)
+      .flatMap { try? JSONDecoder().decode([String: String].self, from: $0) }
+    let recorded = settings?[Self.fingerprintsKey]?.split(separator: " ") ?? []
+    guard recorded.contains(where: { $0 == found }) else {
+      throw ComdError.invalidInput(
+        "--out: \(path) has been edited, or is not from this command; move it, or choose another "
+          + "--out")
+    }
+    return found
+  }
+}
