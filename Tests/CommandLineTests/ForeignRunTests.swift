@@ -93,7 +93,7 @@ struct ForeignRunTests {
     let out = folder.path("a.jsonl")
     #expect(throws: ComdError.self) { try PredictionFile(out, settings: [:]) }
     #expect(throws: ComdError.self) {
-      try AnswerOutput(out, .jsonl, images: ImageInputs(folder: "photos"), choices: nil)
+      try AnswerOutput(out, .jsonl, of: .label, images: ImageInputs(folder: "photos"), choices: nil)
     }
     #expect(throws: ComdError.self) { try Ledger(beside: out) }
     #expect(try String(contentsOfFile: mine, encoding: .utf8).isEmpty)

@@ -1,4 +1,5 @@
 import ComdBlobStore
+import ComdDatasets
 import ComdDomain
 import Foundation
 import ComdJSON
@@ -99,6 +100,9 @@ struct InputOutputTests {
     try await trial.inFolder(label + ["--out", "sorted", "--format", "links"])
     #expect(try trial.files(in: "sorted") == trial.sortedAsIn("answers.jsonl"))
     #expect(try trial.files(in: "sorted").count == 70)
+    let refused = try await trial.predict(
+      trial.images, "--out", "sorted", "--format", "links", status: 2)
+    #expect(refused.log.contains("is not from this command"))
   }
 
   @Test("class folders follow changed answers, keep a last copy, and are not replaced once edited")
@@ -115,7 +119,8 @@ struct InputOutputTests {
     try trial.folder.write("sorted/.DS_Store", "")
 
     let second = try await trial.predict(trial.images, "--out", "sorted", "--format", "copies")
-    let expected = (first.dropFirst() + ["\(deleted[0])/\(replaced[1])"]).sorted()
+    // The deleted image has only moved, but the replaced one is now left only as its copy.
+    let expected = (first.dropLast() + ["\(deleted[0])/\(replaced[1])"]).sorted()
     #expect(try trial.files(in: "sorted") == expected)
     #expect(second.log.contains("1 earlier copies are kept"))
 
@@ -128,13 +133,48 @@ struct InputOutputTests {
     #expect(try trial.files(in: "sorted") == edited)
   }
 
+  @Test("copies lose no image: not to a reused name, a damaged original, a link, or a kill")
+  func lastCopies() async throws {
+    let trial = try await TaskTrial(images: 12)
+    try await trial.predict(trial.images, "--out", "all.jsonl")
+    let byClass = Dictionary(grouping: try trial.sortedAsIn("all.jsonl")) { $0.prefix(3) }
+    let alike = try #require(byClass.values.first { $0.count >= 3 }).prefix(3).map {
+      trial.images + $0.drop { $0 != "/" }
+    }
+    func contents() throws -> [String] {
+      try trial.files(in: "sorted").map {
+        try Digest(ofFile: trial.folder.path("sorted/" + $0)).hex
+      }
+      .sorted()
+    }
+    let expected = try alike.map { try Digest(ofFile: $0).hex }.sorted()
+    try trial.copy(alike[0], to: "card/a.png")
+    try trial.copy(alike[1], to: "card/b.png")
+    try await trial.predict("card", "--out", "sorted", "--format", "copies")
+
+    try trial.copy(alike[2], to: "card/a.png")
+    try trial.folder.write("card/b.png", "")
+    try FileManager.default.moveItem(
+      atPath: trial.folder.path("sorted"), toPath: trial.folder.path("sorted.comd-earlier"))
+    try await trial.predict("card", "--out", "sorted", "--format", "copies")
+    #expect(try contents() == expected)
+
+    let copy = try #require(trial.files(in: "sorted").first { $0.hasSuffix("/a.png") })
+    try FileManager.default.removeItem(atPath: trial.folder.path("card/a.png"))
+    symlink(trial.folder.path("sorted/" + copy), trial.folder.path("card/a.png"))
+    let refused = try await trial.predict("card", "--out", "sorted", "--format", "links", status: 2)
+    #expect(refused.log.contains("is a link into --out"))
+    #expect(try contents() == expected)
+  }
+
   @Test("an edited line of predictions cannot place a file outside of the class folders")
   func editedLines() throws {
     let folder = try TemporaryFolder()
     try folder.write("in/photos/a.png", [1])
     try folder.write("in/secret.png", [2])
     let output = try AnswerOutput(
-      folder.path("sorted"), .copies, images: ImageInputs(folder: folder.path("in/photos")),
+      folder.path("sorted"), .copies, of: .predict,
+      images: ImageInputs(folder: folder.path("in/photos")),
       choices: ["..", "a/b"])
     try output.replace(Reporter { _ in }) { append in
       for (image, answer) in [
@@ -147,6 +187,9 @@ struct InputOutputTests {
     #expect(
       files.filter { $0.hasSuffix(".png") && !$0.hasPrefix("in/") }.sorted()
         == ["sorted/%2E./a.png", "sorted/a%2Fb/a.png"])
+    try folder.write("labels/a%2Fb/a.png", [0x89] + Array("PNG\r\n\u{1a}\n".utf8))
+    let labels = readLabels(folder.path("labels")) { $0 == "a/b" }
+    #expect(try labels.map { try $0.get().label } == ["a/b"])
   }
 
   @Test("predict takes files and folders, and names images below their common folder")
@@ -173,6 +216,16 @@ struct InputOutputTests {
     let printed = try await trial.predict("year/mar/b.png")
     let line = try #require(trial.text("a.jsonl").split(separator: "\n").dropFirst(2).first)
     #expect(printed.output == line.replacing("mar/", with: "") + "\n")
+
+    // The line about an earlier input goes when its image is replaced.
+    try trial.copy(sources[1], to: "year/jan/a.png")
+    try await trial.predict("year/feb", "year/mar", "--out", "a.jsonl")
+    #expect(try images() == ["feb/a.png", "mar/b.png", "mar/c.png", "mar/d.png"])
+
+    let lookalikes = ["e\u{301}.png", "\u{e9}.png"]
+    for (source, name) in zip(sources, lookalikes) { try trial.copy(source, to: name) }
+    let both = try await trial.predict(lookalikes[0], lookalikes[1])
+    #expect(both.output.split(separator: "\n").count == 2)
   }
 
   @Test(
@@ -189,11 +242,12 @@ struct InputOutputTests {
       ("data/images --out mine --format links", "is not from this command"),
       ("data/images --out mine/notes.txt --format links", "is a file"),
       ("data/images --out mine/notes.txt --format csv", "is not from this command"),
+      ("data/images --out mine/own --format links", "own.settings is not comd's"),
       ("mine/notes.txt", "not an image"),
     ])
   func mistakes(arguments: String, remedy: String) async throws {
     let trial = try await TaskTrial(images: 2)
-    try trial.folder.write("mine/notes.txt", "mine")
+    for name in ["notes.txt", "own.settings"] { try trial.folder.write("mine/" + name, "mine") }
     let command = ["predict", TaskTrial.models + "/teacher"] + TaskTrial.task
     let words = arguments.split(separator: " ").map(String.init)
     let log = try await trial.inFolder(command + words, status: nil).log

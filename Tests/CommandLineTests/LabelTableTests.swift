@@ -84,7 +84,7 @@ struct LabelTableTests {
       ("cat dog", #""cat", "dog""#), ("Cat, dog", #""cat", "dog""#), ("cat", #""cat""#),
       ("cat|red fox", #""cat", "red fox""#), ("red fox", #""red fox""#),
       ("black, white;dog", #""black, white", "dog""#), ("['cat', 'dog']", #""cat", "dog""#),
-      (#"[""cat"", ""dog""]"#, #""cat", "dog""#), ("[]", ""),
+      (#"[""cat"", ""dog""]"#, #""cat", "dog""#), ("[]", ""), ("cat, dog;", #""cat", "dog""#),
     ])
   func tagLists(cell: String, expected: String) throws {
     let labels = try read("image_name,tags\n1,\"\(cell)\"\n", schema: Self.tags)

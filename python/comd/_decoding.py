@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
+import struct
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from comd._errors import ImageError
@@ -77,9 +79,15 @@ def rgb_of_file(file: Image, side: int, mapping: PixelMapping) -> NDArray[Any]:
     is_inverted = getattr(file, "tag_v2", {}).get(TIFF_PHOTOMETRIC) == WHITE_IS_ZERO
     has_alpha_channel = file.format in ("PNG", "TIFF") and file.mode in ("RGBA", "LA")
     file.draft("RGB", (side, side))
-    image = ImageOps.exif_transpose(file)
+    file.load()
+    image = file
+    with contextlib.suppress(SyntaxError, ValueError, TypeError, struct.error):  # damaged EXIF data
+        image = ImageOps.exif_transpose(file)
     if is_16_bit_gray:
-        gray = rgb_of(numpy.asarray(image)[:, :, None], mapping)
+        values = numpy.asarray(image)[:, :, None]
+        gray = rgb_of(values, mapping)
+        if "transparency" in image.info:
+            gray[values[:, :, 0] == image.info["transparency"]] = 255
         return 255 - gray if is_inverted else gray
     pixels = numpy.asarray(image.convert("RGBA" if image.has_transparency_data else "RGB"))
     # A transparent color, or the alpha of a WebP file, is never a measured band.

@@ -99,9 +99,11 @@ class OnnxTests(unittest.TestCase):
         gray = Image.fromarray(numpy.asarray(image)[:, :, 1].astype("uint16") * 257)
         gray.save("gray.png")
         gray.save("inverted.tif", tiffinfo={262: 0})
+        gray.save("keyed.png", transparency=gray.getpixel((0, 47)))
+        image.save("exif.png", exif=b"Exif\0\0garbagegarbage")
         names = "scaled.jpg rotated.jpg cmyk.jpg alpha.png palette.gif gray.png inverted.tif"
         in_memory = [translucent, numpy.asarray(translucent), Path("gray.png").read_bytes()]
-        self.assert_same(self.student, self.exports[:1], [*names.split(), *in_memory])
+        self.assert_same(self.student, self.exports[:1], [*names.split(), "keyed.png", "exif.png", *in_memory])
 
     def test_a_students_own_pixel_mapping_is_applied(self):
         import numpy

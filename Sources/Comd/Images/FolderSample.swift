@@ -68,7 +68,7 @@ struct FolderSample: Sendable {
 extension FolderSample {
   /// A random sample that depends only on the names in the folder, so that every command measures
   /// the same mapping.
-  init(of folder: String, members: Set<String>? = nil) {
+  init(of folder: String, members: Set<FileName>? = nil) {
     let names = try? ImageListing.sample(Self.size, of: folder, members: members, seed: 0).names
     self.init(folder: folder, names: names ?? [])
   }

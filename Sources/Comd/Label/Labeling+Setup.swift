@@ -17,7 +17,7 @@ extension Labeling {
   ) throws {
     try Self.requireValid(targets, for: options)
     self.out = try AnswerOutput(
-      out, OutputFormat(format, out: out), images: ImageInputs(folder: options.images),
+      out, OutputFormat(format, out: out), of: .label, images: ImageInputs(folder: options.images),
       choices: options.choices)
     self.targets = targets
     var options = options

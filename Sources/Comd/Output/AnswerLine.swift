@@ -58,6 +58,7 @@ extension AnswerLine {
   init(image: String, prediction members: JSONValue) {
     self.init(image: image, answer: members["answer"] ?? .null, source: .student)
     if case .string(let name) = members["source"] { source = Source(rawValue: name) ?? source }
+    if case .string(let text) = members["digest"] { digest = text }
     switch members["confidence"] {
     case .number(let value): confidence = value
     case .integer(let value): confidence = Double(value)

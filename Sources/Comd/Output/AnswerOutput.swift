@@ -7,26 +7,34 @@ import ComdRecipes
 
 /// The file or the class folders that `--out` names.
 ///
-/// The output is replaced as a whole, and only if it is still as comd has written it:
+/// The output is replaced as a whole, and only if it is still as the same command has written it:
 /// `PATH.settings` has its fingerprint.
 struct AnswerOutput: Sendable {
   /// A function that passes each line of the output to its argument.
   typealias Lines = ((AnswerLine) throws -> Void) throws -> Void
 
+  enum Command: String { case predict, label }
+
   let path: String
+  private let command: Command
   private let format: OutputFormat
   private let images: ImageInputs
   /// Nil if the output is a file.
   private let classFolders: ClassFolders?
   private static let fingerprintsKey = "sha256"
+  private static let commandKey = "command"
 
   /// Checks everything that can be checked before the answers are computed.
   ///
   /// - Parameter choices: those of the task, if it has any.
   /// - Throws: `invalidInput` if the output has other content or has been edited, or if the task or
   ///   the place does not allow class folders.
-  init(_ path: String, _ format: OutputFormat, images: ImageInputs, choices: [String]?) throws {
+  init(
+    _ path: String, _ format: OutputFormat, of command: Command, images: ImageInputs,
+    choices: [String]?
+  ) throws {
     self.format = format
+    self.command = command
     self.images = images
     if format.makesClassFolders {
       // Its settings are beside it, so its name must not end in a slash or a dot.
@@ -61,7 +69,7 @@ struct AnswerOutput: Sendable {
     let fingerprints = try [ownFingerprint(), fingerprint(of: partial)].compactMap(\.self)
     let settings = [
       Self.fingerprintsKey: fingerprints.joined(separator: " "),
-      predictedFolderKey: resolved(images.root),
+      Self.commandKey: command.rawValue, predictedFolderKey: resolved(images.root),
     ]
     try write(JSONEncoder().encode(settings), toFile: settingsPath)
     if let classFolders { return try classFolders.replace(by: partial) }
@@ -90,13 +98,29 @@ struct AnswerOutput: Sendable {
     return try Digest(ofFile: path).hex
   }
 
+  /// - Throws: `invalidInput` if a file of the user's has the name of the settings.
+  private func storedSettings() throws -> [String: String] {
+    guard let text = FileManager.default.contents(atPath: settingsPath), !text.isEmpty else {
+      return [:]
+    }
+    guard let settings = try? JSONDecoder().decode([String: String].self, from: text),
+      settings[Self.fingerprintsKey] != nil || settings[predictedFolderKey] != nil
+    else {
+      throw ComdError.invalidInput(
+        "--out: \(settingsPath) is not comd's, and would be overwritten; move it, or choose "
+          + "another --out")
+    }
+    return settings
+  }
+
   /// The fingerprint of the output as it is now, which has to be one that comd has recorded.
   private func ownFingerprint() throws -> String? {
+    let settings = try storedSettings()
     guard let found = try fingerprint(of: path) else { return nil }
-    let settings = FileManager.default.contents(atPath: settingsPath)
-      .flatMap { try? JSONDecoder().decode([String: String].self, from: $0) }
-    let recorded = settings?[Self.fingerprintsKey]?.split(separator: " ") ?? []
-    guard recorded.contains(where: { $0 == found }) else {
+    let recorded = settings[Self.fingerprintsKey]?.split(separator: " ") ?? []
+    // In comd 2.0, only `comd label` wrote such an output.
+    let writer = settings[Self.commandKey] ?? Command.label.rawValue
+    guard recorded.contains(where: { $0 == found }), writer == command.rawValue else {
       throw ComdError.invalidInput(
         "--out: \(path) has been edited, or is not from this command; move it, or choose another "
           + "--out")

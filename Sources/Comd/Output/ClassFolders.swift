@@ -4,15 +4,18 @@ import ComdExecutors
 import Foundation
 import ComdJSON
 import ComdLocations
+import ComdTasks
 
 /// An output in which the image `NAME` with the answer `CLASS` is the link or copy `CLASS/NAME`.
 /// torchvision's `ImageFolder` and `--labels` read this layout.
 ///
-/// The images themselves are only read.
+/// The images themselves are only read, and no content is ever lost: an earlier copy is deleted only
+/// if one of the images still has its content.
 struct ClassFolders: Sendable {
   /// File managers write these into any folder that is looked at, so they are not an edit.
   private static let viewerFiles: Set = [".DS_Store", "Thumbs.db", ".directory"]
   private static let nameBytesMax = 255
+  private static let earlierSuffix = ".comd-earlier"
 
   private let path: String
   private let copies: Bool
@@ -31,6 +34,8 @@ struct ClassFolders: Sendable {
         "the choice '\(long.prefix(40))…' is too long for a folder's name: write JSON Lines or CSV")
     }
     path = resolvedEvenIfAbsent(out)
+    // An earlier process may have been killed between the two moves of `replace`.
+    if access(path, F_OK) != 0 { rename(path + Self.earlierSuffix, path) }
     try Self.requireReplaceable(path, shownAs: out)
     for input in images.paths {
       let place = resolved(input)
@@ -72,6 +77,7 @@ struct ClassFolders: Sendable {
     try FileManager.default.createDirectory(atPath: partial, withIntermediateDirectories: true)
     let progress = reporter.progress(copies ? "copying" : "linking", unit: "images", total: nil)
     var placed = 0
+    var contents: Set<ContentID> = []
     var leftOut = (count: 0, example: "")
     try lines { line in
       try Task.checkCancellation()
@@ -86,6 +92,9 @@ struct ClassFolders: Sendable {
       }
       try place(line.image, at: Self.folderName(choice) + "/" + line.image, in: partial)
       placed += 1
+      if let content = line.digest.flatMap({ ContentID($0, radix: 16) }) {
+        contents.insert(content)
+      }
       progress.update(placed)
     }
     if leftOut.count > 0 {
@@ -93,15 +102,20 @@ struct ClassFolders: Sendable {
         "\(leftOut.count) images, such as \(leftOut.example), are in no class folder: they have no "
           + "valid answer, or no longer exist")
     }
-    let kept = try keepLastCopies(in: partial)
+    let kept = try keepLastCopies(in: partial, except: contents)
     if kept > 0 {
-      reporter.warning("\(kept) earlier copies are kept, because their originals no longer exist")
+      reporter.warning(
+        "\(kept) earlier copies are kept, because no image has their content any more")
     }
   }
 
   private func place(_ image: String, at entry: String, in partial: String) throws {
     let source = imageFolder + "/" + image
     let target = partial + "/" + entry
+    guard !isWithin(resolved(source), path) else {
+      throw ComdError.invalidInput(
+        "\(source) is a link into --out, which is about to be replaced: choose another --out")
+    }
     try makeParent(of: target)
     guard copies else {
       guard symlink(source, target) == 0 else { throw FileError(target, errno) }
@@ -118,18 +132,28 @@ struct ClassFolders: Sendable {
     utimensat(AT_FDCWD, target, [original.st_atim, original.st_mtim], 0)
   }
 
-  /// Carries over the earlier copies whose originals are gone, because they may be the only ones.
+  /// Carries over the earlier copies whose originals have been deleted or overwritten, because they
+  /// may be the only ones. If another image has taken a copy's name, its digest is added to it.
   ///
-  /// - Returns: their number.
-  private func keepLastCopies(in partial: String) throws -> Int {
+  /// - Parameter contents: those of the images that are in the new class folders.
+  /// - Returns: the number of these copies.
+  private func keepLastCopies(in partial: String, except contents: Set<ContentID>) throws -> Int {
     var kept = 0
     try Self.forEachEntry(in: path) { entry, status in
-      let source = imageFolder + entry.drop { $0 != "/" }
-      guard status.st_mode & S_IFMT == S_IFREG, access(source, F_OK) != 0 else { return }
-      let target = partial + "/" + entry
+      var target = partial + "/" + entry
+      let successor = Self.signature(of: target)
+      guard status.st_mode & S_IFMT == S_IFREG, successor != Self.signature(status) else { return }
+      let earlier = path + "/" + entry
+      let digest = try Digest(ofFile: earlier)
+      if contents.contains(digest.contentID) { return }
+      if successor != nil {
+        let name = target as NSString
+        let suffix = name.pathExtension.isEmpty ? "" : "." + name.pathExtension
+        target = name.deletingPathExtension + "." + digest.abbreviated + suffix
+      }
       try makeParent(of: target)
-      if link(path + "/" + entry, target) != 0 {
-        try FileManager.default.copyItem(atPath: path + "/" + entry, toPath: target)
+      if link(earlier, target) != 0, errno != EEXIST {
+        try FileManager.default.copyItem(atPath: earlier, toPath: target)
       }
       kept += 1
     }
@@ -138,7 +162,7 @@ struct ClassFolders: Sendable {
 
   /// Moves new class folders to the output's place, and deletes the earlier ones.
   func replace(by partial: String) throws {
-    let earlier = path + ".comd-earlier"
+    let earlier = path + Self.earlierSuffix
     if access(path, F_OK) == 0 {
       try? FileManager.default.removeItem(atPath: earlier)
       guard rename(path, earlier) == 0 else { throw FileError(path, errno) }

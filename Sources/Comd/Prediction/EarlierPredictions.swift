@@ -67,18 +67,19 @@ struct EarlierPredictions {
       progress.update(count)
       let digest = members.digest
       let status = FileStatus(folder + "/" + name)
-      // An earlier call may have had other inputs, whose lines stay as they are.
-      if status != nil, !images.contains(name) { return }
       let isListed = try unanswered.remove(name)
-      let isKnown = count <= untouched.count
       // A line without a digest is from comd 1.x, or from the user.
-      let isCurrent =
-        isListed && (isKnown || digest == nil || digest == currentDigest(ofImage: name))
+      let isTrusted = count <= untouched.count || digest == nil
+      let present = status == nil || isTrusted ? digest : currentDigest(ofImage: name)
+      // The lines about the inputs of an earlier call stay, for as long as they are true.
+      let isWanted = isListed || status != nil && !images.contains(name)
+      let isCurrent = isWanted && present == digest
       if isCurrent {
-        answered += 1
+        if isListed { answered += 1 }
       } else {
-        let orphan = Orphan(line: number, name: name, isReplaced: isListed)
-        orphans[digest, default: []].append(orphan)
+        let isReplaced = isListed || present != nil && present != digest
+        orphans[digest, default: []].append(
+          Orphan(line: number, name: name, isReplaced: isReplaced))
         if isListed { try unanswered.insert(name) }
       }
       let isAccountedFor = isCurrent ? status?.isSettled(at: now) == true : status == nil

@@ -1,3 +1,4 @@
+import ComdDatasets
 import Foundation
 import ComdLocations
 
@@ -9,7 +10,7 @@ import ComdLocations
 package struct ImageInputs: Sendable {
   let root: String
   /// The inputs as paths below `root`, of which none is inside another; nil for all of `root`.
-  let members: Set<String>?
+  let members: Set<FileName>?
 
   package init(folder: String) {
     root = folder
@@ -27,23 +28,36 @@ package struct ImageInputs: Sendable {
       members = nil
       return
     }
-    let inputs = paths.map { absolutePath($0).split(separator: "/") }
+    // Strings would be equal if they differ only in their Unicode normalization, and files are not.
+    let inputs = paths.map { Self.components(of: absolutePath($0)) }
     var common = isFolder(paths[0]) ? inputs[0] : Array(inputs[0].dropLast())
     for input in inputs { common = zip(common, input).prefix { $0 == $1 }.map(\.0) }
-    let names = Set(inputs.map { $0.dropFirst(common.count).joined(separator: "/") })
-    root = "/" + common.joined(separator: "/")
-    members = names.contains("") ? nil : names.filter { !Self.hasFolder(of: $0, in: names) }
+    let names = Set(inputs.map { Self.joined($0.dropFirst(common.count)) })
+    root = "/" + Self.joined(common[...]).text
+    let isWhole = names.contains(FileName(""))
+    members = isWhole ? nil : names.filter { !Self.hasFolder(of: $0.text, in: names) }
   }
 
   /// The path of each input.
-  var paths: [String] { members?.sorted().map { root + "/" + $0 } ?? [root] }
+  var paths: [String] { members?.sorted().map { root + "/" + $0.text } ?? [root] }
 
   /// Whether a path below `root` is one of the inputs, or is inside of one.
   func contains(_ name: String) -> Bool {
-    members.map { $0.contains(name) || Self.hasFolder(of: name, in: $0) } ?? true
+    members.map { $0.contains(FileName(name)) || Self.hasFolder(of: name, in: $0) } ?? true
   }
 
-  private static func hasFolder(of name: String, in names: Set<String>) -> Bool {
-    name.indices.contains { name[$0] == "/" && names.contains(String(name[..<$0])) }
+  private static func hasFolder(of name: String, in names: Set<FileName>) -> Bool {
+    let parts = components(of: name)
+    return parts.indices.dropFirst().contains { names.contains(joined(parts[..<$0])) }
+  }
+
+  private static func components(of path: String) -> [FileName] {
+    path.utf8.split(separator: UInt8(ascii: "/")).map {
+      FileName(String(decoding: $0, as: UTF8.self))
+    }
+  }
+
+  private static func joined(_ components: ArraySlice<FileName>) -> FileName {
+    FileName(components.map(\.text).joined(separator: "/"))
   }
 }

@@ -2,6 +2,7 @@ import ComdDomain
 import ComdExecutors
 import Foundation
 import ComdJSON
+import ComdRecipes
 import ComdTasks
 
 /// The output of `comd predict`, which is appended to, so that an interrupted command can resume.
@@ -50,8 +51,11 @@ struct PredictionFile: Sendable {
     let changed = Set(settings.keys).union(before.keys).filter { before[$0] != settings[$0] }
       .sorted()
     guard changed.isEmpty else {
-      throw ComdError.invalidInput(
-        "\(path) was written with other settings (\(changed.joined(separator: ", "))); \(remedy)")
+      var problem = "\(path) was written with other settings (\(changed.joined(separator: ", ")))"
+      if let old = before[predictedFolderKey], let new = settings[predictedFolderKey], old != new {
+        problem += ": its images are named by their paths below \(old), and these below \(new)"
+      }
+      throw ComdError.invalidInput("\(problem); \(remedy)")
     }
     try completeLastLine()
   }

@@ -30,7 +30,9 @@ package struct PredictionOutput: Sendable {
   ) async throws {
     let converted =
       format == .jsonl
-      ? nil : try AnswerOutput(out, format, images: images, choices: plan.task.choices?.names)
+      ? nil
+      : try AnswerOutput(
+        out, format, of: .predict, images: images, choices: plan.task.choices?.names)
     try await plan.predict(images, to: predictions, on: placement)
     guard let converted else { return }
     try converted.replace(plan.reporter) { append in

@@ -21,8 +21,9 @@ func uploadedImage(in body: Data, contentType: String?) throws(ChatProblem) -> [
   guard let boundary, (1...70).contains(boundary.utf8.count) else {
     throw ChatProblem("Content-Type needs a boundary of 1 to 70 characters: \(usage)")
   }
-  // The first delimiter may be at the very start, without a line break before it.
-  guard let opening = body.range(of: Data("--\(boundary)".utf8)),
+  // The first delimiter has no line break before it. Searching a whole body for that would take
+  // seconds if a client sent nothing but dashes.
+  guard let opening = body.prefix(4_096).range(of: Data("--\(boundary)".utf8)),
     let blankLine = body[opening.upperBound...].range(of: Data("\r\n\r\n".utf8)),
     let closing = body[blankLine.upperBound...].range(of: Data("\r\n--\(boundary)".utf8))
   else { throw ChatProblem("the form is empty or truncated: \(usage)") }

@@ -47,7 +47,7 @@ public struct ImageListing: Sendable {
   ///   - members: the files and subfolders to list, as paths below the folder; nil for all of it.
   ///   - visit: called for each image, in no particular order, until it returns false.
   /// - Throws: `unreadable` if the folder cannot be listed or has no image.
-  public init(folder: String, members: Set<String>? = nil, visit: (FileName) -> Bool)
+  public init(folder: String, members: Set<FileName>? = nil, visit: (FileName) -> Bool)
     throws(DataProblem)
   {
     self.folder = folder
@@ -55,13 +55,14 @@ public struct ImageListing: Sendable {
     try walk(members: members, visit)
   }
 
-  private mutating func walk(members: Set<String>?, _ visit: (FileName) -> Bool) throws(DataProblem)
+  private mutating func walk(members: Set<FileName>?, _ visit: (FileName) -> Bool)
+    throws(DataProblem)
   {
     var listed: Set<[UInt64]> = []
     // Linked folders come last, so that a folder with two paths is listed under its own.
     var pending = members == nil ? [""] : []
     var linked = [String]()
-    for name in members?.sorted() ?? [] {
+    for name in members?.sorted().map(\.text) ?? [] {
       if isFolder(folder + "/" + name) {
         pending.insert(name + "/", at: 0)
       } else if take(file: name), !visit(FileName(name)) {
@@ -106,9 +107,10 @@ public struct ImageListing: Sendable {
       }
     }
     if imageCount == 0 {
-      let subject = members == nil ? "it has" : "the files and folders that were given have"
-      let lines = ["\(subject) no images (\(ImageFormat.names))"] + warnings
-      throw DataProblem(file: folder, .unreadable(lines.joined(separator: "\n")))
+      let lines = ["it has no images (\(ImageFormat.names))"] + warnings
+      let inputs = members?.sorted().prefix(Self.namesShown).map { folder + "/" + $0.text }
+      throw DataProblem(
+        file: inputs?.joined(separator: ", ") ?? folder, .unreadable(lines.joined(separator: "\n")))
     }
   }
 

@@ -110,7 +110,12 @@ private func classFolders(_ path: String, _ isLabel: (String) -> Bool) -> [Resul
       {
         folders.removeFirst()
       }
-      return folders.first.map { .success(LabelRecord(image: path + "/" + name.text, label: $0)) }
+      guard var label = folders.first else { return nil }
+      // `--format links` percent-encodes what a folder's name cannot contain.
+      if let decoded = label.removingPercentEncoding, decoded != label, isLabel(decoded) {
+        label = decoded
+      }
+      return .success(LabelRecord(image: path + "/" + name.text, label: label))
     }
   } catch {
     return [.failure(error)]

@@ -61,7 +61,7 @@ extension ImageTask {
     // JSON that the schema has rejected must not be taken apart into tags.
     guard let allowed else { return text.contains("{") ? [] : [split(at: ",;|")] }
     // A tag may contain a separator itself, as `black, white` does.
-    return ["", ";", "|", ",", " "].map(split).map { tags in
+    return ["", ";", "|", ",", ",;|", ",;| "].map(split).map { tags in
       tags.map { tag in
         allowed.first { $0 == tag } ?? allowed.first { $0.lowercased() == tag.lowercased() } ?? tag
       }

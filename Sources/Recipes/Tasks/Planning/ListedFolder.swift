@@ -118,7 +118,7 @@ extension DrawnSplit.Exclusion {
 extension ImageListing {
   /// Lists a folder, and keeps only the names that come first in the order of `randomKey`.
   package static func sample(
-    _ count: Int, of folder: String, members: Set<String>? = nil, seed: UInt64
+    _ count: Int, of folder: String, members: Set<FileName>? = nil, seed: UInt64
   ) throws -> (
     listing: ImageListing, names: [String]
   ) {
