@@ -48,7 +48,7 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 test-tools: $(VENV)-test/ready ## install datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
 	@scripts/packages.sh ffmpeg
 
-test-package: build ## test the Python module, the Swift example, README's quick start and the tutorial
+test-package: build ## test the Python module, the Swift example, README's commands and the tutorial
 	$(BUILD_EXAMPLE)
 	$(TEST_PACKAGE)
 

@@ -238,9 +238,9 @@ let package = Package(
       [
         "ComdBlobStore", "ComdChatTemplates", "ComdCoordinatorCore", "ComdCoordinatorRuntime",
         "ComdDatasets", "ComdDistillation", "ComdDomain", "ComdEvaluation", "ComdExecutors",
-        "ComdFormats", "ComdInference", "ComdKernels", "ComdLocations", "ComdLocks", "ComdProbing",
-        "ComdPromptEncoding", "ComdSchemas", "ComdSettings", "ComdStore", "ComdTasks",
-        "ComdTransformer", "ComdWireFormat", logging,
+        "ComdFormats", "ComdInference", "ComdKernels", "ComdLocations", "ComdLocks",
+        "ComdModelTypes", "ComdProbing", "ComdPromptEncoding", "ComdSchemas", "ComdSettings",
+        "ComdStore", "ComdTasks", "ComdTransformer", "ComdWireFormat", logging,
       ], settings: strict),
 
     // The dashboard's files are built into the program.

@@ -28,6 +28,7 @@ nav:
   - Overview: index.md
   - Installation: install.md
   - Tutorial: tutorial.md
+  - Troubleshooting: troubleshooting.md
   - A student for a task:
       - tasks.md
       - classifier.md
@@ -45,6 +46,7 @@ nav:
       - Open-ended instructions: open-ended.md
       - judging.md
       - Active learning: selection.md
+      - paper.md
   - Operations:
       - operations.md
       - training.md
@@ -55,6 +57,20 @@ nav:
       - reference/commands.md
       - reference/settings.md
       - reference/python.md
+      - reference/tasks.md
+      - reference/verdict.md
+      - reference/classifier.md
+      - reference/predict.md
+      - reference/labeling.md
+      - reference/pixels.md
+      - reference/serving.md
+      - reference/libraries.md
+      - reference/endpoints.md
+      - reference/open-ended.md
+      - reference/evaluation.md
+      - reference/cluster.md
+      - reference/dashboard.md
+      - reference/security.md
       - models.md
       - endpoints.md
       - servers.md

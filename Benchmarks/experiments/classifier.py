@@ -8,7 +8,7 @@ TASK:SEED, or TASK:SEED:PERCENT for a teacher that gives another image's label t
 --teacher names a model, the teacher answers with the labels. --arm adds options of `comd run`.
 
 A task's first run in --work computes its features, so only that run's time counts: `fresh`.
-Each result is appended to classifier.jsonl. Without a RUN, docs/results.md is updated.
+Each result is appended to classifier.jsonl. Without a RUN, docs/log/results.md is updated.
 The probes need torch, transformers and scikit-learn.
 """
 
@@ -262,7 +262,7 @@ def main():
         with RESULTS.open("a") as file:
             file.write(line + "\n")
     if not chosen.runs:
-        page = HERE.parent.parent / "docs/results.md"
+        page = HERE.parent.parent / "docs/log/results.md"
         page.write_text(MARKS.sub(lambda mark: f"{mark[1]}{table()}\n{mark[2]}", page.read_text()))
 
 

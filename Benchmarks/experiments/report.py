@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the tables of trials in docs/results.md, and their plots in docs/results.
+"""Writes the tables of trials in docs/log/results.md, and their plots in docs/log/results.
 
 usage: report.py
 
@@ -19,7 +19,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 TRIALS = HERE / "trials.jsonl"
-DOCS = HERE.parent.parent / "docs"
+LOG = HERE.parent.parent / "docs/log"
 MARKS = re.compile(r"(<!-- trials ([\w-]+): ([^\n]+) -->\n)(?:(?!<!--).)*(<!-- end -->)", re.S)
 # Student's t for 95 %, starting at 1 degree of freedom. The last value is also used for more seeds,
 # which makes their intervals slightly too wide.
@@ -237,4 +237,4 @@ if __name__ == "__main__":
     arms = json.loads((HERE / "arms.json").read_text())
     for trial in trials:
         trial["tries"] = arms.get(trial["arm"], trial)["tries"]
-    write(trials, DOCS)
+    write(trials, LOG)

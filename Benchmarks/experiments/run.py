@@ -6,7 +6,7 @@ usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--min
 
 Each arm in arms.json has a description and overrides for its example's config, as dotted keys; null
 removes a key. The example is Shapes, unless the arm sets "example" to "photographs" or "real-text".
-docs/results.md explains how to prepare those. A trial is an arm with a seed. Trials that are
+docs/log/results.md explains how to prepare those. A trial is an arm with a seed. Trials that are
 already recorded are skipped.
 
 You can press Ctrl-C at any time and rerun the command to resume. If a trial fails, the others still

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the results of selection.py and selection_imagenette.py into docs/results.md."""
+"""Writes the results of selection.py and selection_imagenette.py into docs/log/results.md."""
 
 import itertools
 import math
@@ -104,14 +104,14 @@ def main():
     lines = sorted(report.read(report.HERE / "selection.jsonl"), key=lambda line: line["seed"])
     names = ["random", "margin", "mixed", "augment-random", "augment-paper", "augment-paper-margin"]
     arms = {name: [line for line in lines if line["arm"] == name] for name in names}
-    (report.DOCS / "results/selection.svg").write_text(plot(arms))
+    (report.LOG / "results/selection.svg").write_text(plot(arms))
     sections = {
         "selection.py": shapes_tables(arms),
         "selection_imagenette.py": imagenette_table(
             report.read(report.HERE / "selection_imagenette.jsonl")
         ),
     }
-    page = report.DOCS / "results.md"
+    page = report.LOG / "results.md"
     marks = re.compile(r"(<!-- (selection\w*\.py) -->\n).*?(<!-- end -->)", re.S)
     page.write_text(marks.sub(lambda m: m[1] + sections[m[2]] + m[3], page.read_text()))
 

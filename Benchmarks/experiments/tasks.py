@@ -6,7 +6,8 @@ usage: tasks.py DATA [--comd FILE] [--work DIR] [--student DIR] STEP...
 DATA has the folders scene_words and imagenette, each with train/, test/ and test.jsonl (lines like
 {"image": "test/0.jpg", "answer": "church"}), and flickr8k_1000/images.
 
-A STEP is `report`, which updates docs/results.md, or TASK:WHAT. TASK is a name in TASKS; WHAT is:
+A STEP is `report`, which updates docs/log/results.md, or TASK:WHAT. TASK is a name in TASKS;
+WHAT is:
   run        trains the student, and records its verdict
   test       accuracy of teacher and student on the test images, and their agreement
   fallback   `comd predict --fallback` for 95 % agreement, with the teacher's stored answers
@@ -273,7 +274,7 @@ def main():
     experiment = common.Experiment(chosen.comd, chosen.data.resolve(), chosen.work.resolve())
     for step in chosen.steps:
         if step == "report":
-            tasks_report.write(read_lines(RESULTS), TOP / "docs/results.md")
+            tasks_report.write(read_lines(RESULTS), TOP / "docs/log/results.md")
             continue
         name, _, what = step.partition(":")
         if name not in TASKS or what not in MEASURES:

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -21,7 +22,12 @@ struct ConsensusRecipe: Recipe {
     let sampling = RunPhase("sampling")
     run.progress.update { figures in
       figures.iterations = 1
-      figures.phases = [.evaluating(0), sampling, .fineTuning(1), .evaluating(1)]
+      // The remaining time is estimated from the phases that are still to come.
+      let samples = Self.arrays.count * instructions.count
+      let training = figures.forecast.filter {
+        [.fineTuning(1), .evaluating(1)].contains($0.phase)
+      }
+      figures.forecast = [PhaseForecast(sampling, requests: samples)] + training
     }
 
     try await evaluator.evaluate(inputs.models.student, after: 0)
@@ -36,7 +42,7 @@ struct ConsensusRecipe: Recipe {
           return request
         }
       }
-      try await run.ask(requests)
+      try await run.ask(requests, as: Stage("Sampling answers", unit: "answers"))
     }
 
     let student = try await VLMTrainer(run, inputs).fineTune(inputs.models.student, iteration: 1) {

@@ -23,6 +23,8 @@ public struct ProgressUpdate: Hashable, Sendable {
   public var completed: Int
   /// Nil if it is not known yet.
   public var total: Int?
+  /// Whether `total` is an estimate, which later updates may change.
+  public var isTotalEstimated = false
   /// Whether this is the phase's last update.
   public var isFinal = false
   /// Since the phase began; nil for the phases of a run, which may have been resumed.
@@ -74,6 +76,7 @@ package struct ProgressMeter: Sendable {
   package func update(_ completed: Int, of total: Int? = nil, isFinal: Bool = false) {
     var update = first
     update.total = total ?? first.total
+    update.isTotalEstimated = total != nil
     update.completed = completed
     update.isFinal = isFinal
     update.elapsed = .now - start

@@ -57,7 +57,7 @@ package final class DistillationProgram: RunProgram {
       try explain(failure, inputs)
     }
     try await context.enter(.finished)
-    log.notice("the run is over: \(completion)")
+    log.log(level: completion.isEarly ? .notice : .info, "training has ended: \(completion)")
     logChangedFiles(at: .warning)
     let report = try inputs.writeReport()
     let files = try preparation.recipe.finish(report, inputs, isRerun: wasFinished)

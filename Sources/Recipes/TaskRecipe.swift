@@ -98,7 +98,7 @@ struct TaskRecipe: Recipe {
       }
     case .labeling(let agreement):
       // Answers are bought for as long as they save more requests when the folder is certified.
-      let forecast = LabelingForecast(planned, agreement: agreement)
+      let forecast = LabelingForecast(planned, agreement: agreement, run.progress)
       return try await distillTaskActively(
         run, planned, learner: learner, batchSize: forecast.batchSize)
     }

@@ -322,7 +322,7 @@ struct ClassifierRunTests {
     ]
     let first = try await trial.comd(more: command)
     #expect(try trial.report("first").verdict?.outcome == .unknown)
-    #expect(first.output.prefix { $0 != "\n" }.contains("within folders"))
+    #expect(first.output.components(separatedBy: "\n\n")[0].contains("within folders"))
     let files = try ["first/report.html", "first/student/README.md"].map(trial.text)
     #expect((files + [first.output]).allSatisfy { $0.contains("tags: car") })
 

@@ -98,7 +98,7 @@ struct FallbackTests {
     let (_, log) = try await trial.comd(
       "run", "--config", config, "--preview", "--dir", trial.folder.path("run"))
     #expect(try trial.lines("out/a.teacher.jsonl").count == 40)
-    #expect(log.contains(/[34]\d labels take the teacher's place/), "\(log)")
+    #expect(log.contains(/[34]\d labels are used for training/), "\(log)")
   }
 
   @Test("refuses to keep the teacher's answers in a device")

@@ -162,9 +162,77 @@ struct InputOutputTests {
     let copy = try #require(trial.files(in: "sorted").first { $0.hasSuffix("/a.png") })
     try FileManager.default.removeItem(atPath: trial.folder.path("card/a.png"))
     symlink(trial.folder.path("sorted/" + copy), trial.folder.path("card/a.png"))
-    let refused = try await trial.predict("card", "--out", "sorted", "--format", "links", status: 2)
-    #expect(refused.log.contains("is a link into --out"))
+    for (format, reason) in ["copies": "is a link into --out", "links": "has copies"] {
+      let refused = try await trial.predict(
+        "card", "--out", "sorted", "--format", format, status: 2)
+      #expect(refused.log.contains(reason))
+    }
     #expect(try contents() == expected)
+  }
+
+  @Test("copies tell apart images of equal name, size and time, and keep the folder private")
+  func sameSignature() throws {
+    let folder = try TemporaryFolder()
+    // The longest name that a file can have leaves no room for a digest.
+    let name = String(repeating: "a", count: 251) + ".png"
+    func sort(_ content: UInt8?) throws -> [Data] {
+      let image = folder.path("card/" + name)
+      try? FileManager.default.removeItem(atPath: image)
+      if let content {
+        try folder.write("card/" + name, [content])
+        utimes(image, [timeval(), timeval()])
+      } else {
+        try folder.write("card/\(name)/other", [0])
+      }
+      let output = try AnswerOutput(
+        folder.path("sorted"), .copies, of: .predict,
+        images: ImageInputs(folder: folder.path("card")), choices: ["x"])
+      try output.replace(Reporter { _ in }) { append in
+        try append(AnswerLine(image: name, answer: "x", source: .student))
+      }
+      return try FileManager.default.contentsOfDirectory(atPath: folder.path("sorted/x")).map {
+        try Data(contentsOf: URL(filePath: folder.path("sorted/x/" + $0)))
+      }
+    }
+    #expect(try sort(1) == [Data([1])])
+    chmod(folder.path("sorted"), 0o700)
+    #expect(try Set(sort(2)) == [Data([1]), Data([2])])
+    #expect(try Set(sort(nil)) == [Data([1]), Data([2])])
+    let attributes = try FileManager.default.attributesOfItem(atPath: folder.path("sorted"))
+    #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o700)
+  }
+
+  @Test(
+    "a folder of images is left alone if it has a name that comd uses for its own",
+    arguments: ["sorted.comd-partial", "sorted.comd-earlier"])
+  func temporaryName(name: String) async throws {
+    let trial = try await TaskTrial(images: 2)
+    try FileManager.default.moveItem(atPath: trial.images, toPath: trial.folder.path(name))
+    let refused = try await trial.predict(name, "--out", "sorted", "--format", "links", status: 2)
+    #expect(refused.log.contains("overlaps with"))
+    #expect(try trial.files(in: name).count == 2)
+  }
+
+  @Test("class folders do not replace the current directory")
+  func currentDirectory() async throws {
+    let trial = try await TaskTrial(images: 2)
+    let empty = try TemporaryFolder()
+    let arguments = ["predict", TaskTrial.models + "/teacher", trial.images] + TaskTrial.task
+    let process = try ComdProcess(
+      arguments + ["--out", ".", "--format", "links"], in: trial.folder.path,
+      setUp: "cd '\(empty.path)'")
+    #expect(await process.end().status == 2)
+    #expect(await process.said().joined().contains("the current directory"))
+  }
+
+  @Test("an ONNX file is not taken for a model, and a model is not exported under another name")
+  func onnxNames() async throws {
+    let trial = try await TaskTrial(images: 2)
+    try trial.folder.write("student.onnx", "")
+    #expect(
+      try await trial.inFolder(["serve", "student.onnx"], status: nil).log.contains("comd.load"))
+    let export = ["export", TaskTrial.models + "/student", "--out", "student.gguf"]
+    #expect(try await trial.inFolder(export, status: nil).log.contains("end --out in .onnx"))
   }
 
   @Test("an edited line of predictions cannot place a file outside of the class folders")
@@ -233,6 +301,7 @@ struct InputOutputTests {
     arguments: [
       ("data/images", "pass --out"),
       ("data/images missing.png --out a.csv", "no file or folder 'missing.png'"),
+      ("data/images --out -", "such as answers.csv"),
       ("data/images --out a.xlsx", "end the name in .jsonl or .csv"),
       ("data/images --out a.csv --format links", "but --format is links"),
       ("data/images --out a --format zip", "'jsonl', 'csv', 'links' or 'copies'"),

@@ -58,7 +58,7 @@ struct InstructionVerdictTextTests {
       questions(30, "color", learned: true) + questions(20, "counting", learned: false)
         + questions(2, "reading", learned: false))
     for text in [resultText(report), reportPage(report)] {
-      #expect(text.contains("It is better at: color. It is worse at: counting."))
+      #expect(text.contains(/It is better at: color\.\sIt is worse at: counting\./))
     }
   }
 
@@ -84,7 +84,8 @@ struct InstructionVerdictTextTests {
     let image = try Data(contentsOf: URL(filePath: fixture("Transformer/smolvlm/picture-0.png")))
     let page = reportPage(report, image: { _ in Array(image) })
     #expect(page.contains("&lt;script&gt;") && !page.contains("<script"))
-    #expect(page.ranges(of: "data:image/png;base64,").count == 8 + 2)
+    // The first screen repeats three of the examples.
+    #expect(page.ranges(of: "data:image/png;base64,").count == 3 + 8 + 2)
     #expect(!resultText(report).unicodeScalars.contains("\u{1b}"))
   }
 }

@@ -19,7 +19,7 @@ struct LabelTableTests {
     let files: [String: UInt8] = [
       "photos/1.png": 1, "photos/2.png": 2, "photos/a/3.png": 3, "photos/b/3.png": 4,
       "photos/a/4.5.jpg": 5, "photos/6.png": 6, "photos/6.jpg": 7, "train/1.png": 8,
-      "train/2.png": 2, "train/9.png": 9, "photos/000123.jpg": 10,
+      "train/2.png": 2, "train/9.png": 9, "photos/000123.jpg": 10, "photos/a;-b.png": 11,
     ]
     for (name, content) in files { try folder.write(name, [content]) }
   }
@@ -73,6 +73,24 @@ struct LabelTableTests {
     #expect(try Array(read(#"{"id": 123, "label": "cat"}"#).keys) == ["000123.jpg"])
   }
 
+  @Test("may have IDs as pandas writes a column of floats")
+  func floats() throws {
+    #expect(try Array(read("id,label\n123.0,cat\n").keys) == ["000123.jpg"])
+  }
+
+  @Test("names its images by a column of file names, and not by the row numbers beside it")
+  func rowNumbers() throws {
+    #expect(try Array(read("id,photo,label\n123,2.png,cat\n").keys) == ["2.png"])
+    #expect(try Array(read(#"{"id": 123, "photo": "2.png", "label": "cat"}"#).keys) == ["2.png"])
+    #expect(try Array(read("id,url,label\n123,http://a/2.png,cat\n").keys) == ["000123.jpg"])
+  }
+
+  @Test("may name an image as comd has escaped it for spreadsheets")
+  func escapedName() throws {
+    let table = "image,label\n\(csvCell("a;-b.png", isPath: true)),cat\n"
+    #expect(try Array(read(table).keys) == ["a;-b.png"])
+  }
+
   private static let tags = """
     {"type": "object", "properties": {"tags": {"type": "array", "uniqueItems": true,
       "items": {"enum": ["cat", "dog", "red fox", "black, white"]}}}}
@@ -106,7 +124,10 @@ struct LabelTableTests {
   func sources() throws {
     let written = "image,answer,source\n1.png,cat,teacher\n2.png,cat,student\n6.png,cat,human\n"
     #expect(try read(written).mapValues(\.isHuman) == ["1.png": false, "6.png": true])
-    let corrected = "image,answer,source,label\n2.png,cat,student,dog\n"
-    #expect(try read(corrected) == ["2.png": .init(text: "dog", isHuman: true)])
+    let corrected = "image,answer,source,label\n2.png,cat,student,dog\n1.png,cat,teacher,\n"
+    #expect(
+      try read(corrected) == [
+        "1.png": .init(text: "cat", isHuman: false), "2.png": .init(text: "dog", isHuman: true),
+      ])
   }
 }

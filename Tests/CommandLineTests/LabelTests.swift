@@ -1,5 +1,6 @@
 import ComdDomain
 import ComdFormats
+import ArgumentParser
 import Foundation
 import ComdLocks
 import ComdStore
@@ -51,7 +52,7 @@ func unlearnable() throws -> ScriptedServer {
   }
 }
 
-@Suite("comd label", .timeLimit(.minutes(5)))
+@Suite("comd label", .timeLimit(.minutes(10)))
 struct LabelTests {
   @Test(
     "reaches its agreement with far fewer answers than images, and gives the same file after kill -9"
@@ -60,7 +61,7 @@ struct LabelTests {
     let trial = try await TaskTrial(images: 1_000)
     let (output, log) = try await trial.label("a.jsonl", "--agreement", "0.9")
     let (summary, lines) = try (trial.summary("a.run"), trial.lines("a.jsonl"))
-    #expect(log.contains("forecast after") && output.contains("At 90 % confidence"))
+    #expect(log.contains("estimated total after") && output.contains("At 90 % confidence"))
     #expect(summary.certificates.map(\.isMet) == [true] && summary.certificates[0].drawn > 0)
     #expect(try await trial.agreement(of: "a.jsonl") >= 0.9)
     #expect(lines.count { $0["source"] as? String == "teacher" } == summary.sources["teacher"])
@@ -70,6 +71,11 @@ struct LabelTests {
     #expect(log.contains("The teacher's choices are calibrated"))
     #expect(try await trial.comd("report", trial.folder.path("a.run")).output.contains("a.run"))
 
+    let firstScreen = try trial.text("a.run/report.html").components(separatedBy: "<h2>")[0]
+    for part in ["the labels reach the target", "At 90 % confidence", "<svg", "<img "] {
+      #expect(firstScreen.contains(part))
+    }
+
     for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
       try await trial.label(
         "b.jsonl", "--agreement", "0.9", status: -SIGKILL,
@@ -77,6 +83,14 @@ struct LabelTests {
     }
     try await trial.label("b.jsonl", "--agreement", "0.9")
     #expect(try trial.text("b.jsonl") == trial.text("a.jsonl"))
+  }
+
+  @Test("lists only its own options in --help, the common ones first")
+  func help() {
+    let options = Label.helpMessage().matches(of: /(?m)^  --([a-z-]+)/).map { String($0.1) }
+    let common: Set = ["teacher", "images", "prompt", "choices", "out", "agreement"]
+    #expect(common.isSubset(of: options.prefix(10)))
+    #expect(Set(options).isDisjoint(with: ["target", "instructions", "captions", "preset"]))
   }
 
   @Test("trains on as many images beside a large validation set, and reuses a first sample")

@@ -20,7 +20,7 @@ struct RunCommandTests {
     let folder = try TemporaryFolder()
     let file = try folder.write("a.yaml", "")
     let help = RunCommand.helpMessage(columns: 200)
-    let section = try #require(help.firstMatch(of: /WITHOUT A CONFIG FILE:\n((?:.+\n)+)/)).1
+    let section = try #require(help.firstMatch(of: /(?s)TEACHER AND TASK:\n(.+)\nOPTIONS:/)).1
     let options = section.matches(of: /(?m)^  (--[a-z-]+)(?:\/(--[a-z-]+))?(?: <([^>]+)>)?/)
     #expect(options.count >= 20)
     let values = [

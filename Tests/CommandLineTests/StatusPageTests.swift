@@ -34,7 +34,8 @@ struct StatusPageTests {
     let bar = String(repeating: "█", count: 15) + String(repeating: "░", count: 5)
     #expect(
       lines[0]
-        == "run demo: assessing 1  \(bar)  75%  75/100 jobs  2.50 jobs/s  10s left  2 workers")
+        == "run demo: assessing 1  \(bar)  75%  75/100 requests  "
+        + "(10s left in this stage, 2 workers)")
     #expect(lines.contains("status      20 jobs wait, 5 are with workers"))
     #expect(lines.contains { $0.hasSuffix("3 reassigned, 2 speculated (this phase)") })
     #expect(lines.contains { $0.contains("w2") && $0.contains("1m01s") })
@@ -50,14 +51,14 @@ struct StatusPageTests {
   func endpoint() throws {
     var status = try report(workers: 3)
     status.workers[0].isEndpoint = true
-    #expect(status.progressText.hasSuffix("  2 workers"))
+    #expect(status.progressText.hasSuffix(" 2 workers)"))
     status.workers.removeLast(2)
-    #expect(status.progressText.hasSuffix("  0 workers  " + status.waitingFor))
+    #expect(status.progressText.hasSuffix(" 0 workers)  " + status.waitingFor))
   }
 
   @Test("has a bar for each epoch if training may stop early, which stays when the epoch ends")
   func epochs() throws {
-    var (status, bars, start) = (try report(workers: 1), PhaseBars(), ContinuousClock.now)
+    var (status, bars, start) = (try report(workers: 1), StageBars(), ContinuousClock.now)
     let training = """
       {"name": "tuning 1", "steps": 30, "stepsTotal": 160, "members": [], "doing": "",
        "epochSteps": 40}
@@ -65,16 +66,30 @@ struct StatusPageTests {
     status.training = try JSONDecoder().decode(
       StatusReport.Training.self, from: Data(training.utf8))
     (status.phase, status.etaSeconds) = ("tuning 1", 130)
-    #expect(status.progressText.hasPrefix("fine-tuning 1, epoch 1  "))
-    #expect(status.progressText.hasSuffix("30/40 steps  10s left"))
-    let early = [0, 30].map { bars.update(status, at: start + .seconds($0)) }
+    status.stage = Stage("Fine-tuning")
+    #expect(status.phaseTimeLeft == .atLeast(10))
+    #expect(status.progressText.hasPrefix("Fine-tuning, epoch 1  "))
+    #expect(status.progressText.hasSuffix("30/40 steps  (10s left in this stage)"))
+    let early = [0, 30].map { bars.update(status, at: start + .seconds($0)).ended }
     status.training?.steps = 41
-    let ended = bars.update(status, at: start + .seconds(65))
-    #expect(early == [nil, nil] && ended?.hasSuffix("100%  in 1m05s") == true)
+    let ended = bars.update(status, at: start + .seconds(65)).ended
+    #expect(status.phaseTimeLeft == .measured(130))
+    #expect(early == [nil, nil] && ended?.hasSuffix("100%  40 steps in 1m05s") == true)
     #expect(status.progressText.contains("epoch 2") && status.progressText.contains(" 1/40 "))
     status.training?.steps = 20
     let rolledBack = bars.update(status, at: start + .seconds(70))
-    #expect(rolledBack == nil)
+    #expect(rolledBack.ended == nil && rolledBack.current?.title == "Fine-tuning, epoch 2")
+    #expect(rolledBack.current?.done == 1)
+  }
+
+  @Test("counts what the stage counts, and has only the estimate for the whole run")
+  func stage() throws {
+    var status = try report(workers: 1)
+    status.stage = Stage("Asking the teacher", unit: "images")
+    status.stage?.total = 8
+    status.runEtaSeconds = 610
+    #expect(status.progressText.hasPrefix("Asking the teacher  ░"))
+    #expect(status.progressText.hasSuffix("0/8 images  (about 10 min left in the run)"))
   }
 
   @Test("fits its rows, however many workers there are", arguments: [12, 24, 60])

@@ -38,13 +38,16 @@ struct SupportTests {
     }
     #expect(
       progressLine("answering", unit: "jobs", done: 50, total: 200, after: .seconds(10))
-        == "answering  █████░░░░░░░░░░░░░░░  25%  50/200 jobs  5.00 jobs/s  30s left")
+        == "Answering  █████░░░░░░░░░░░░░░░  25%  50/200 jobs  5.00 jobs/s  30s left")
     #expect(
       progressLine("reading", unit: "files", done: 0, total: nil, after: .zero)
-        == "reading  0 files")
+        == "Reading  0 files")
     #expect(
       progressLine("x", unit: "y", done: 9, total: 9, after: .seconds(3))
-        == "x  ████████████████████  100%  9/9 y  3.00 y/s")
+        == "X  ████████████████████  100%  9/9 y  3.00 y/s")
+    let estimated = ProgressUpdate(
+      phase: "checking", unit: "images", completed: 5, total: 9, isTotalEstimated: true)
+    #expect(estimated.text == "Checking  5 of about 9 images")
   }
 
   @Test("numbers are abbreviated")

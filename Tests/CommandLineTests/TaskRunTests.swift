@@ -84,7 +84,11 @@ struct TaskRunTests {
     #expect(verdict.student?.imagesPerSecond ?? 0 > 0)
     let memory = try [verdict.student, verdict.teacher].map { try #require($0?.peakBytes) }
     #expect(0 < memory[0] && memory[0] < memory[1])
-    #expect(try trial.text("one/report.html").contains("Confusion matrix"))
+    let page = try trial.text("one/report.html")
+    let firstScreen = page.components(separatedBy: "<h2>")[0]
+    #expect(page.contains("Confusion matrix") && firstScreen.contains("<h1>\(verdict.prompt)</h1>"))
+    #expect(firstScreen.contains(verdict.headline) && firstScreen.contains("<svg"))
+    #expect(firstScreen.ranges(of: "<img ").count == 6)
 
     let training = Reaction(texts: ["opened for w2", "durable: fine-tuning 1 step"]) { _ in
       killWorker("w2", of: three)
@@ -214,7 +218,8 @@ struct TaskRunTests {
     #expect(unsure.log.contains("6 validation images; it needs 45"))
 
     let page = try trial.text("first/report.html")
-    #expect(page.contains("--validation-size 50"))
+    // A folder of 24 images cannot have a validation set of 50.
+    #expect(page.contains("Add images to the folder") && !page.contains("--validation-size"))
 
     let changed = try await trial.comd(
       "run", "--dir", first, "--max-new-tokens", "99", more: options, status: 2)

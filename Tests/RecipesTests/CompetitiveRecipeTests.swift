@@ -120,7 +120,7 @@ struct CompetitiveRecipeTests {
     }
     let before = run.events
     #expect(try await run.finish() == outcome)
-    #expect(run.said.lines.count { $0.hasPrefix("the run is over") } == 2)
+    #expect(run.said.lines.count { $0.hasPrefix("training has ended") } == 2)
     #expect(run.events.jobs == before.jobs && run.events.phases == before.phases)
   }
 

@@ -47,6 +47,40 @@ private struct Bench {
 struct RunContextTests {
   private struct Interrupted: Error {}
 
+  @Test("gives each list its own bar, which also counts what had ended before a restart")
+  func stages() async throws {
+    let bench = try Bench()
+    try await bench.start().ask(questions(30))
+    let run = try await bench.start()
+    var shown: [Stage] = []
+    try await run.ask(questions(200), as: Stage("Asking", unit: "images")) { _ in
+      if let stage = run.progress.figures.stage { shown.append(stage) }
+    }
+    #expect(shown.first?.done == 30 && shown.allSatisfy { $0.total == 200 && $0.title == "Asking" })
+    #expect(run.progress.figures.stage?.done == 200)
+    #expect(run.progress.figures.secondsPerRequest != nil)
+  }
+
+  @Test("counts an item as done only when the requests that were added for it are")
+  func followUps() async throws {
+    let bench = try Bench()
+    let run = try await bench.start()
+    let checks = JobArray("checks", role: .judge)
+    let stream = run.stream(questions(200))
+    var checked = 0
+    var shown = [0]
+    while let reply = try await stream.next() {
+      shown.append(try #require(run.progress.figures.stage?.done))
+      #expect(shown[shown.count - 1] <= checked)
+      if reply.label.array == checks {
+        checked += 1
+      } else {
+        stream.add(checks[reply.label.index], request("check \(reply.label.index)"))
+      }
+    }
+    #expect(shown == shown.sorted() && run.progress.figures.stage?.done == 200)
+  }
+
   @Test("decides once, even if the decision is nil")
   func once() async throws {
     let bench = try Bench()

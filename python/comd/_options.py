@@ -66,10 +66,6 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
         selection: how later iterations choose their images.
         group_by: what stays on one side of the validation split.
         validation_size: how many images or instructions are kept out of training.
-        instructions: a dataset of instructions, for a run without a prompt.
-        captions: captioned images, for projector pretraining and for new instructions.
-        instructions_per_image: how many instructions the teacher generates for an image.
-        preset: for a run without a prompt, the method of the paper, or prompts for a small teacher.
         resolution: the student's image resolution in pixels, or as for `--resolution`.
         learning_rate: the peak learning rate of fine-tuning.
         seed: the seed of the split, of training and of sampling.
@@ -85,10 +81,6 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
     selection: Literal["random", "margin"] | None
     group_by: Literal["auto", "folder", "none"] | None
     validation_size: int | None
-    instructions: StrPath | None
-    captions: StrPath | None
-    instructions_per_image: int | None
-    preset: Literal["standard", "paper", "small-teacher"] | None
     resolution: int | str | None
     learning_rate: float | None
     seed: int | None
@@ -102,11 +94,19 @@ class RunOptions(TrainingOptions, total=False):
 
     Attributes:
         target: the agreement with the teacher at which the verdict is `good-enough`.
+        instructions: a dataset of instructions, for a run without a prompt.
+        captions: captioned images, for projector pretraining and for new instructions.
+        instructions_per_image: how many instructions the teacher generates for an image.
+        preset: for a run without a prompt, the method of the paper, or prompts for a small teacher.
         config: the run's config file, instead of the options that describe the run.
         threads: the number of threads of each worker.
     """
 
     target: float | None
+    instructions: StrPath | None
+    captions: StrPath | None
+    instructions_per_image: int | None
+    preset: Literal["standard", "paper", "small-teacher"] | None
     config: StrPath | None
     threads: int | None
 

@@ -37,19 +37,24 @@ class DocumentTests(unittest.TestCase):
             image.unlink()
         url = self.processes.serve("teacher")
         shell, python = (launcher.code_blocks("README.md", name) for name in ("sh", "python"))
+        prompt = (
+            "This is a close-up of a hot-rolled steel strip. Which surface defect does it show?"
+        )
+        choices = '"crazing,inclusion,patches,pitted surface,rolled-in scale,scratches"'
         for real, built_in in {
-            "http://gpu-box:8000/v1": url,
-            "HuggingFaceTB/SmolVLM-500M-Instruct": "teacher",
-            "Which material is this?": PROMPT,
-            "glass,paper,metal": ",".join(CHOICES) + " --student student",
-            '["glass", "paper", "metal"]': f"{CHOICES}, student='student'",
+            "http://localhost:8000/v1": url,
+            "--images steel/": "--images photos/",
+            "new-steel/": "new-photos/",
+            "0001.jpg": "000.png",
+            prompt: PROMPT,
+            choices: ",".join(CHOICES) + " --student student",
         }.items():
             self.assertIn(real, shell + python)
             shell, python = shell.replace(real, built_in), python.replace(real, built_in)
         self.processes.shell(shell)
-        launcher.call(sys.executable, "-c", python, cwd=self.folder)
+        printed = launcher.call(sys.executable, "-c", python, cwd=self.folder).stdout
         self.assertEqual(len((self.folder / "labels.jsonl").read_text().splitlines()), 200)
-        self.assertEqual(self.answers("from-python.jsonl"), self.answers("materials.jsonl"))
+        self.assertEqual(printed.split()[0], self.answers("answers.jsonl")[0]["answer"])
 
     @unittest.skipUnless(shutil.which("ffmpeg"), "ffmpeg is not installed: run `make test-tools`")
     def test_the_guide_to_video_labels_each_second_of_each_video(self):

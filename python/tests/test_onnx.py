@@ -103,7 +103,9 @@ class OnnxTests(unittest.TestCase):
         image.save("exif.png", exif=b"Exif\0\0garbagegarbage")
         names = "scaled.jpg rotated.jpg cmyk.jpg alpha.png palette.gif gray.png inverted.tif"
         in_memory = [translucent, numpy.asarray(translucent), Path("gray.png").read_bytes()]
-        self.assert_same(self.student, self.exports[:1], [*names.split(), "keyed.png", "exif.png", *in_memory])
+        self.assert_same(
+            self.student, self.exports[:1], [*names.split(), "keyed.png", "exif.png", *in_memory]
+        )
 
     def test_a_students_own_pixel_mapping_is_applied(self):
         import numpy

@@ -23,7 +23,7 @@ struct CertifyingTeacher: Sendable {
   func complete(_ paused: FolderCertification, save: (CertificationHistory) throws -> Void)
     async throws -> FolderCertification
   {
-    let progress = reporter.progress("certifying", unit: "requests", total: nil)
+    let progress = reporter.progress("checking with the teacher", unit: "images", total: nil)
     var certification = paused
     var sent = 0
     try await certification.certify(

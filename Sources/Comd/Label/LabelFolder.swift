@@ -1,3 +1,4 @@
+import ComdCoordinatorRuntime
 import ComdDomain
 import Foundation
 import ComdRecipes
@@ -21,6 +22,8 @@ struct LabelFolder: Sendable {
 
   private var historyFile: String { path + "/history.plist" }
 
+  private var summaryFile: String { path + "/summary.json" }
+
   /// The history that was saved last, or an empty one.
   func readHistory() throws -> CertificationHistory {
     try requireRegularOrAbsent("the run", historyFile)
@@ -39,6 +42,16 @@ struct LabelFolder: Sendable {
   }
 
   func saveSummary(_ summary: LabelSummary) throws {
-    try write(RunReport.encoder().encode(summary), toFile: path + "/summary.json")
+    try write(RunReport.encoder().encode(summary), toFile: summaryFile)
+  }
+
+  /// Nil if no call has finished, or if the file is not as comd has written it.
+  func readSummary() -> LabelSummary? {
+    var check = NumberCheck()
+    guard (try? requireRegularOrAbsent("the run", summaryFile)) != nil,
+      let summary = RunReport.decoder().decode(LabelSummary.self, fromFile: summaryFile),
+      check.firstInvalid(in: summary, named: "the summary") == nil
+    else { return nil }
+    return summary
   }
 }

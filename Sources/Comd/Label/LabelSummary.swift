@@ -76,20 +76,24 @@ public struct LabelSummary: Codable, Sendable {
     return sentences
   }
 
+  /// - Parameter out: the name of the output.
+  func findings(out: String) -> [String] {
+    ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."] + caveats
+      + certificateSentences + [costSentence].compactMap(\.self)
+  }
+
   package func text(out: String) -> String {
-    var lines = ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."]
-    lines += caveats
-    lines += certificateSentences
-    if let costSentence { lines.append(costSentence) }
+    var lines = findings(out: out)
     if !classes.isEmpty {
       lines += ["", classTable]
-      lines.append("A certificate is for all classes together, not for each one: see --recall.")
+      lines.append(
+        "The agreement is certified for all classes together. To certify one, pass --recall.")
     }
     let folder = (student as NSString).deletingLastPathComponent
-    lines += ["", "student: \(student)"]
+    lines += ["", "report: \(folder)/report.html", "student: \(student)"]
     if hasHumanTeacher != true {
       lines.append(
-        "to see who is right where they disagree: comd review \(shellWord(folder)) "
+        "to review the student's disagreements with the teacher: comd review \(shellWord(folder)) "
           + "--teacher TEACHER")
     }
     return lines.joined(separator: "\n")
@@ -97,7 +101,8 @@ public struct LabelSummary: Codable, Sendable {
 
   private var sourcesText: String {
     let origins: KeyValuePairs<AnswerLine.Source, String> = [
-      .student: "the student", .teacher: "the teacher", .human: "your labels",
+      .student: "the student", .teacher: "the teacher",
+      .human: hasHumanTeacher == true ? "you" : "your labels",
     ]
     let counts = origins.compactMap { source, origin in
       sources[source.rawValue].map { "\(grouped($0)) from \(origin)" }
@@ -130,12 +135,15 @@ public struct LabelSummary: Codable, Sendable {
       + "take \(grouped(images))\(forAll)."
   }
 
-  private var classTable: String {
-    let mostFrequentFirst = classes.sorted { first, second in
+  var classesByFrequency: [(key: String, value: Class)] {
+    classes.sorted { first, second in
       if first.value.images == second.value.images { return first.key < second.key }
       return first.value.images > second.value.images
     }
-    let rows = mostFrequentFirst.prefix(Self.classRowsMax).map { name, counts in
+  }
+
+  private var classTable: String {
+    let rows = classesByFrequency.prefix(Self.classRowsMax).map { name, counts in
       let agreed = counts.checked == 0 ? "–" : "\(counts.agreed) of \(counts.checked)"
       return [shortened(name), grouped(counts.images), grouped(counts.fromStudent), agreed]
     }
@@ -160,7 +168,7 @@ extension Certificate {
       text += ", and the recall of \(name) is at least \(least(share))"
     }
     let withoutSample = ", by \(isAccuracy ? "your" : "its") own answers alone."
-    text += drawn == 0 ? withoutSample : " (random sample: \(grouped(drawn)))."
+    text += drawn == 0 ? withoutSample : " (checked on a random sample of \(grouped(drawn)))."
     if unanswered > 0 {
       let consequence =
         isAccuracy ? "your answer count as errors" : "the teacher's answer count as disagreements"

@@ -43,7 +43,7 @@ public struct InferenceOptions: Hashable, Sendable {
   ) -> Precision {
     guard let precision else {
       let chosen = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-      if chosen != .f32 { reporter.info("computing in \(chosen.rawValue); see --precision") }
+      if chosen != .f32 { reporter.info("the precision is \(chosen.rawValue)") }
       return chosen
     }
     if let validated, validated != precision {

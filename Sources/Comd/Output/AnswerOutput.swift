@@ -23,6 +23,9 @@ struct AnswerOutput: Sendable {
   private let classFolders: ClassFolders?
   private static let fingerprintsKey = "sha256"
   private static let commandKey = "command"
+  private static let formatKey = "format"
+  /// The new output has this suffix until it is complete.
+  static let partialSuffix = ".comd-partial"
 
   /// Checks everything that can be checked before the answers are computed.
   ///
@@ -49,7 +52,12 @@ struct AnswerOutput: Sendable {
     try requireRegularOrAbsent("--out", settingsPath)
     try requireNoLink(settingsPath)
     try makeFolder(URL(filePath: self.path).deletingLastPathComponent().path)
-    _ = try ownFingerprint()
+    guard try ownFingerprint() != nil, format == .links else { return }
+    if try storedSettings()[Self.formatKey] == OutputFormat.copies.rawValue {
+      throw ComdError.invalidInput(
+        "--out: \(path) has copies, which links would replace; pass --format copies, or choose "
+          + "another --out")
+    }
   }
 
   private var settingsPath: String { path + ".settings" }
@@ -57,19 +65,30 @@ struct AnswerOutput: Sendable {
   /// Writes the output beside its place, and then moves it there.
   func replace(_ reporter: Reporter, with lines: Lines) throws {
     let target = resolved(path)
-    let partial = target + ".comd-partial"
-    try? FileManager.default.removeItem(atPath: partial)
-    defer { try? FileManager.default.removeItem(atPath: partial) }
+    let partial = target + Self.partialSuffix
+    func removePartial() {
+      if classFolders == nil {
+        unlink(partial)
+      } else {
+        try? FileManager.default.removeItem(atPath: partial)
+      }
+    }
+    removePartial()
+    defer { removePartial() }
     if let classFolders {
       try classFolders.write(lines, to: partial, reporter)
     } else {
       try writeFile(lines, to: partial)
     }
+    // The user may have made the output private.
+    var earlier = stat()
+    if stat(target, &earlier) == 0 { chmod(partial, earlier.st_mode & 0o7777) }
     // Both fingerprints are recorded, because the process may be killed before the move.
     let fingerprints = try [ownFingerprint(), fingerprint(of: partial)].compactMap(\.self)
     let settings = [
       Self.fingerprintsKey: fingerprints.joined(separator: " "),
-      Self.commandKey: command.rawValue, predictedFolderKey: resolved(images.root),
+      Self.commandKey: command.rawValue, Self.formatKey: format.rawValue,
+      predictedFolderKey: resolved(images.root),
     ]
     try write(JSONEncoder().encode(settings), toFile: settingsPath)
     if let classFolders { return try classFolders.replace(by: partial) }

@@ -9,8 +9,8 @@ import ComdTasks
 /// An output in which the image `NAME` with the answer `CLASS` is the link or copy `CLASS/NAME`.
 /// torchvision's `ImageFolder` and `--labels` read this layout.
 ///
-/// The images themselves are only read, and no content is ever lost: an earlier copy is deleted only
-/// if one of the images still has its content.
+/// The images themselves are only read, and no content is ever lost: an earlier copy is deleted
+/// only if one of the images still has its content.
 struct ClassFolders: Sendable {
   /// File managers write these into any folder that is looked at, so they are not an edit.
   private static let viewerFiles: Set = [".DS_Store", "Thumbs.db", ".directory"]
@@ -23,7 +23,7 @@ struct ClassFolders: Sendable {
   private let choices: Set<String>
 
   /// - Throws: `invalidInput` if the task has no choices, if one is too long for a folder's name,
-  ///   or if the path is a file, a mount point, or overlaps with the images.
+  ///   or if the path is a file, a mount point, the current directory, or overlaps with the images.
   init(at out: String, copies: Bool, images: ImageInputs, choices: [String]?) throws {
     guard let choices else {
       throw ComdError.invalidInput(
@@ -34,17 +34,18 @@ struct ClassFolders: Sendable {
         "the choice '\(long.prefix(40))…' is too long for a folder's name: write JSON Lines or CSV")
     }
     path = resolvedEvenIfAbsent(out)
-    // An earlier process may have been killed between the two moves of `replace`.
-    if access(path, F_OK) != 0 { rename(path + Self.earlierSuffix, path) }
-    try Self.requireReplaceable(path, shownAs: out)
+    let replaced = [path, path + Self.earlierSuffix, path + AnswerOutput.partialSuffix]
     for input in images.paths {
       let place = resolved(input)
-      guard !isWithin(path, place), !isWithin(place, path) else {
+      guard !isWithin(path, place), !replaced.contains(where: { isWithin(place, $0) }) else {
         throw ComdError.invalidInput(
           "--out overlaps with \(input), so its links or copies would be taken for images: choose "
             + "a folder elsewhere")
       }
     }
+    // An earlier process may have been killed between the two moves of `replace`.
+    if access(path, F_OK) != 0 { rename(path + Self.earlierSuffix, path) }
+    try Self.requireReplaceable(path, shownAs: out)
     self.copies = copies
     self.choices = Set(choices)
     imageFolder = resolved(images.root)
@@ -59,6 +60,11 @@ struct ClassFolders: Sendable {
     }
     guard stat(path + "/..", &parent) != 0 || parent.st_dev == own.st_dev else {
       throw ComdError.invalidInput("--out: \(out) is a mount point; name a folder inside of it")
+    }
+    guard !isWithin(resolved(FileManager.default.currentDirectoryPath), path) else {
+      throw ComdError.invalidInput(
+        "--out: \(out) is replaced as a whole, so it cannot contain the current directory; name a "
+          + "new folder, such as --out sorted")
     }
   }
 
@@ -84,7 +90,7 @@ struct ClassFolders: Sendable {
       // The lines of `comd predict` may have been edited, and must not lead out of the folder.
       guard case .string(let choice) = line.answer, choices.contains(choice),
         !line.image.split(separator: "/").contains(".."),
-        access(imageFolder + "/" + line.image, F_OK) == 0
+        Self.isFile(imageFolder + "/" + line.image)
       else {
         leftOut.count += 1
         leftOut.example = line.image
@@ -121,13 +127,15 @@ struct ClassFolders: Sendable {
       guard symlink(source, target) == 0 else { throw FileError(target, errno) }
       return
     }
-    // A copy has the size and the time of its original. While they match, it is not made again.
+    // An unchanged copy is not made again. Its size and time do not prove that it is unchanged,
+    // because a camera without a clock gives all its files the same time.
     var original = stat()
     guard stat(source, &original) == 0 else { throw FileError(source, errno) }
     let earlier = path + "/" + entry
-    if Self.signature(of: earlier) == Self.signature(original), link(earlier, target) == 0 {
-      return
-    }
+    let isUnchanged =
+      Self.signature(of: earlier) == Self.signature(original)
+      && FileManager.default.contentsEqual(atPath: earlier, andPath: resolved(source))
+    if isUnchanged, link(earlier, target) == 0 { return }
     try FileManager.default.copyItem(atPath: resolved(source), toPath: target)
     utimensat(AT_FDCWD, target, [original.st_atim, original.st_mtim], 0)
   }
@@ -141,16 +149,14 @@ struct ClassFolders: Sendable {
     var kept = 0
     try Self.forEachEntry(in: path) { entry, status in
       var target = partial + "/" + entry
-      let successor = Self.signature(of: target)
-      guard status.st_mode & S_IFMT == S_IFREG, successor != Self.signature(status) else { return }
+      var successor = stat()
+      let isNameTaken = lstat(target, &successor) == 0
+      let isCarriedOver = isNameTaken && successor.st_ino == status.st_ino
+      guard status.st_mode & S_IFMT == S_IFREG, !isCarriedOver else { return }
       let earlier = path + "/" + entry
       let digest = try Digest(ofFile: earlier)
       if contents.contains(digest.contentID) { return }
-      if successor != nil {
-        let name = target as NSString
-        let suffix = name.pathExtension.isEmpty ? "" : "." + name.pathExtension
-        target = name.deletingPathExtension + "." + digest.abbreviated + suffix
-      }
+      if isNameTaken { target = Self.path(target, taggedWith: digest.abbreviated) }
       try makeParent(of: target)
       if link(earlier, target) != 0, errno != EEXIST {
         try FileManager.default.copyItem(atPath: earlier, toPath: target)
@@ -158,6 +164,15 @@ struct ClassFolders: Sendable {
       kept += 1
     }
     return kept
+  }
+
+  /// Inserts a tag before the extension, and shortens the name if it would be too long.
+  private static func path(_ path: String, taggedWith tag: String) -> String {
+    let file = (path as NSString).lastPathComponent as NSString
+    let ending = "." + tag + (file.pathExtension.isEmpty ? "" : "." + file.pathExtension)
+    var stem = file.deletingPathExtension
+    while !stem.isEmpty, (stem + ending).utf8.count > nameBytesMax { stem.removeLast() }
+    return (path as NSString).deletingLastPathComponent + "/" + stem + ending
   }
 
   /// Moves new class folders to the output's place, and deletes the earlier ones.
@@ -199,6 +214,11 @@ struct ClassFolders: Sendable {
         try visit(entry, status)
       }
     }
+  }
+
+  private static func isFile(_ path: String) -> Bool {
+    var status = stat()
+    return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
   }
 
   private static func signature(of path: String) -> String? {

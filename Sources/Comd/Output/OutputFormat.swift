@@ -15,6 +15,9 @@ public enum OutputFormat: String, CaseIterable, Sendable {
   ///
   /// - Throws: `invalidInput` if the output's name promises another format.
   package init(_ named: OutputFormat?, out: String) throws(ComdError) {
+    if out.isEmpty || out == "-" {
+      throw .invalidInput("--out takes the name of a file or a folder, such as answers.csv")
+    }
     let fileExtension = URL(filePath: out).pathExtension.lowercased()
     if ["tsv", "parquet", "xlsx"].contains(fileExtension) {
       throw .invalidInput(

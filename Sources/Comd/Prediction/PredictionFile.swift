@@ -45,7 +45,11 @@ struct PredictionFile: Sendable {
     let remedy = "delete it, or choose another --out"
     guard let text = FileManager.default.contents(atPath: settingsPath),
       var before = try? JSONDecoder().decode([String: String].self, from: text)
-    else { throw ComdError.invalidInput("\(path) exists, but \(settingsPath) does not; \(remedy)") }
+    else {
+      throw ComdError.invalidInput(
+        "\(path) exists, but \(settingsPath) does not, so it may not be comd's; move it, or choose "
+          + "another --out")
+    }
     let verified = before.removeValue(forKey: Self.verifiedLinesKey)
     verifiedLines = verified.flatMap(VerifiedLines.init) ?? VerifiedLines()
     let changed = Set(settings.keys).union(before.keys).filter { before[$0] != settings[$0] }

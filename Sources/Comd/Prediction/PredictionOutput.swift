@@ -40,6 +40,6 @@ package struct PredictionOutput: Sendable {
         try append(AnswerLine(image: image, prediction: members))
       }
     }
-    plan.reporter.info("wrote \(out) from \(predictions), which a rerun continues")
+    plan.reporter.info("wrote \(out); keep \(predictions), so that a rerun can resume")
   }
 }

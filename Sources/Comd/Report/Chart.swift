@@ -88,6 +88,51 @@ func barChart(_ title: String, labels: [String], names: [String], values: [[Doub
   return frame.figure(title, body, legend: names)
 }
 
+/// One horizontal bar. Its value and its interval are fractions of the axis, from 0 to 1.
+struct ChartRow {
+  var name: String
+  var value: Double
+  var interval: ClosedRange<Double>?
+  /// The value in words, at the end of the row.
+  var label: String
+}
+
+/// Horizontal bars as inline SVG.
+///
+/// - Parameter target: where to draw a dashed line, as a fraction of the axis.
+func rowChart(_ title: String, _ rows: [ChartRow], target: Double? = nil) -> String {
+  if rows.isEmpty { return "" }
+  let rowHeight = 30.0
+  let nameLengthMax = 18
+  func x(_ fraction: Double) -> Double { 130 + 280 * min(1, max(0, fraction)) }
+  var body = ""
+  for (index, row) in rows.enumerated() {
+    let middle = rowHeight * (Double(index) + 0.5)
+    let name = row.name.count > nameLengthMax ? row.name.prefix(nameLengthMax - 1) + "…" : row.name
+    body += text(name, x: x(0) - 8, y: middle + 4, anchor: "end")
+    body += String(
+      format: "<rect class=\"bar s4\" x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"18\"/>",
+      x(0), middle - 9, x(row.value) - x(0))
+    if let interval = row.interval {
+      body += String(
+        format: "<path stroke=\"currentColor\" d=\"M%.1f %.1fv8m0 -4H%.1fm0 -4v8\"/>",
+        x(interval.lowerBound), middle - 4, x(interval.upperBound))
+    }
+    body += text(row.label, x: x(1) + 8, y: middle + 4, anchor: "start")
+  }
+  let height = rowHeight * Double(rows.count)
+  if let target {
+    body += String(
+      format: "<path class=\"line s5\" stroke-dasharray=\"4 3\" d=\"M%.1f 0V%.1f\"/>", x(target),
+      height)
+    body += text("target", x: x(target), y: height + 14, anchor: "middle")
+  }
+  return """
+    <figure><figcaption>\(escaped(title))</figcaption>
+    <svg viewBox="0 0 480 \(Int(height) + 20)" role="img">\(body)</svg></figure>
+    """
+}
+
 /// The position of the plot within a chart of 640 × 300 SVG user units.
 private struct ChartFrame {
   let left = 56.0

@@ -10,7 +10,7 @@ extension InstructionVerdict {
 
   var text: String {
     let parts = [
-      ([headline] + findings).joined(separator: " "),
+      ([headline] + findings).joined(separator: "\n"),
       textTable(skillTable.header, skillTable.rows), textTable(curveTable.header, curveTable.rows),
       examplesText("What the student has learned", learned),
       examplesText("Where it still disagrees", failures), remarks.joined(separator: "\n"),
@@ -32,11 +32,22 @@ extension InstructionVerdict {
       }
       return "<h2>\(title)</h2><section class=\"cards\">\(cards.joined(separator: "\n"))</section>"
     }
+    let cards = Array(learned.prefix(2) + failures.prefix(1)).map { example in
+      imageCard(
+        example.images.first.flatMap(image), name: shortened(example.text),
+        [
+          ("teacher", shortened(example.teacher)),
+          ("before", (example.answers.first?.text).map(shortened)),
+          ("after", (example.answers.last?.text).map(shortened)),
+        ])
+    }
+    let overview = Overview(
+      headline: headline, findings: findings, chart: chart,
+      examples: Overview.gallery("The student before and after fine-tuning", cards))
     return """
-      <p class="summary"><b>\(escaped(headline))</b> \(escaped(findings.joined(separator: " ")))</p>
+      \(overview.html)
       \(htmlTable("Agreement with the teacher, by skill", skillTable))
-      <h2>Learning curve</h2>
-      <section class="charts">\(chart)<p>\(escaped(remarks.joined(separator: " ")))</p></section>
+      <p>\(escaped(remarks.joined(separator: " ")))</p>
       \(section("What the student has learned", learned))
       \(section("Where it still disagrees", failures))
       \(input.map { htmlTable("The choice of the input", $0.table) } ?? "")

@@ -3,6 +3,7 @@ import ComdCoordinatorRuntime
 import ComdDomain
 import Foundation
 package import ComdStore
+import ComdTasks
 
 /// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
 /// and instructions for reproducing the run.
@@ -10,10 +11,11 @@ package import ComdStore
 /// - Parameters:
 ///   - examples: `exampleSections` of the run.
 ///   - manifest: nil if the run has no manifest.
+///   - labeling: nil unless the run has labeled a folder.
 ///   - image: see `Verdict.html`.
 func reportPage(
   _ report: RunReport, examples: String = "", manifest: RunManifest? = nil,
-  image: (Digest) -> [UInt8]? = { _ in nil }
+  labeling: LabelSummary? = nil, image: (Digest) -> [UInt8]? = { _ in nil }
 ) -> String {
   let results = """
     \(report.instructionVerdict.map { $0.html(image: image) + "<h2>The run</h2>" } ?? "")
@@ -21,9 +23,17 @@ func reportPage(
     <section class="charts">\(charts(report).joined(separator: "\n"))</section>
     \(report.setsBesideVerdict.map(accuracyTable).joined(separator: "\n"))
     """
+  let task = report.verdict?.prompt ?? "Answering open-ended instructions"
+  // A title has to fit the first screen, and the part of the file that `isReportPage` reads.
+  let isLong = task.unicodeScalars.count > titleLengthMax
+  let title =
+    isLong
+    ? String(String.UnicodeScalarView(task.unicodeScalars.prefix(titleLengthMax))) + "…" : task
   let body = """
-    <h1>\(escaped(report.run))</h1>
-    \(report.verdict?.html(image: image) ?? results)
+    <p class="run">Report on the run \(escaped(report.run))</p>
+    <h1>\(escaped(title))</h1>
+    \(isLong ? "<details><summary>The whole prompt</summary>\(escaped(task))</details>" : "")
+    \(report.verdict?.html(labeling: labeling, image: image) ?? results)
     \(LearningCurve(report)?.html ?? "")
     \(report.judgeTrial.map { "<p>\(escaped(capitalized($0.summary))).</p>" } ?? "")
     \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
@@ -39,7 +49,7 @@ func reportPage(
     \(facts(report, manifest))
     \(manifest?.settings.map(instructionsToRepeat) ?? "")
     """
-  return htmlPage(title: report.run + titleEnd, body)
+  return htmlPage(title: title + titleEnd, body)
 }
 
 /// A self-contained page in the style of the report.
@@ -60,6 +70,7 @@ private let pageStart = """
   <meta name="viewport" content="width=device-width, initial-scale=1">
   <meta name="color-scheme" content="light dark">
   """
+private let titleLengthMax = 160
 private let titleEnd = ": report"
 
 /// Whether `reportPage` generated this file, in which case it is safe to overwrite.
@@ -194,6 +205,11 @@ private let styleSheet = """
   .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(220px, 1fr)); gap: 24px; }
   .cards img { width: 100%; height: 180px; object-fit: contain; } .cards dl { margin: 0; }
   .cards figcaption { color: var(--faint); font-weight: 400; overflow-wrap: anywhere; }
+  .run { color: var(--faint); margin: 0; } .run + h1 { margin-top: 0; }
+  .outcome { font-size: 19px; font-weight: 600; margin: 0; } .outcome + p { margin-top: 4px; }
+  .gallery { grid-template-columns: repeat(3, minmax(0, 1fr)); gap: 12px; margin-top: 6px; }
+  .gallery { font-size: 13px; } .gallery dl { gap: 0 8px; }
+  .gallery img { display: block; height: 112px; object-position: left; }
   .matrix td { text-align: center; padding: 4px; min-width: 2em; }
   .matrix thead th { padding: 4px; text-align: center; vertical-align: bottom; }
   .matrix span { writing-mode: vertical-rl; rotate: 180deg; }
@@ -207,7 +223,9 @@ package func writeReportPage(_ report: RunReport, runFolder: String, toFile path
   let run = RunExamples(runFolder: runFolder)
   let manifest = RunReport.decoder().decode(
     RunManifest.self, fromFile: RunFolder(path: runFolder).manifest)
-  let page = reportPage(report, examples: (try? exampleSections(run)) ?? "", manifest: manifest) {
+  let examples = (try? exampleSections(run)) ?? ""
+  let labeling = LabelFolder(ofRun: runFolder).readSummary()
+  let page = reportPage(report, examples: examples, manifest: manifest, labeling: labeling) {
     try? run.image($0.hex, edge: 320)
   }
   try write(Data(page.utf8), toFile: path)

@@ -12,10 +12,9 @@ package import ComdStore
 /// A failure is only a warning, so that it can be deferred, and hides no other error.
 func refreshReport(of store: RunStore, _ reporter: Reporter) {
   do {
-    let written = try RunReport(runFolder: store.folder)
-    var report = written
+    var report = try RunReport(runFolder: store.folder)
     try report.updateUsage(from: store)
-    if report != written { try report.save(in: store.folder) }
+    try report.save(in: store.folder)
   } catch {
     reporter.warning("the report of \(store.folder) lacks the latest requests: \(error)")
   }

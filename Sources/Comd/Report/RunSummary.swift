@@ -80,7 +80,7 @@ func costText(_ report: RunReport) -> String? {
 }
 
 /// Uppercases the first letter.
-func capitalized(_ sentence: String) -> String {
+package func capitalized(_ sentence: String) -> String {
   sentence.prefix(1).uppercased() + sentence.dropFirst()
 }
 

@@ -6,7 +6,7 @@ extension Verdict {
   /// The first sections of a task's report page.
   ///
   /// - Parameter image: an image of the run as a thumbnail; nil if its file is gone.
-  func html(image: (Digest) -> [UInt8]?) -> String {
+  func html(labeling: LabelSummary? = nil, image: (Digest) -> [UInt8]?) -> String {
     let cards = disagreements.map {
       imageCard(
         image($0.digest), name: $0.image,
@@ -15,10 +15,11 @@ extension Verdict {
           ("label", $0.label),
         ])
     }
+    let verdict = ((hasValidationSet ? [headline] : []) + reasons).joined(separator: " ")
     let changes = advice.map { "<li>\(withCode($0))</li>" }.joined()
     return """
-      <p class="summary"><b>\(escaped(headline))</b> \(escaped(reasons.joined(separator: " ")))</p>
-      <p>The task: \(escaped(prompt))</p>
+      \(overview(labeling: labeling, image: image).html)
+      \(labeling == nil ? "" : "<h2>The student alone</h2><p>\(withCode(verdict))</p>")
       \(advice.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>")
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
       \(htmlTable("Precision and recall of each tag, against the teacher", tagTable()))
@@ -87,6 +88,6 @@ func imageTag(_ bytes: [UInt8], alt: String) -> String {
 }
 
 /// HTML for a sentence, in which backticks mark code.
-private func withCode(_ text: String) -> String {
+func withCode(_ text: String) -> String {
   escaped(text).replacing(/`([^`]+)`/) { "<code>\($0.1)</code>" }
 }

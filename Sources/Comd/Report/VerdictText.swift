@@ -1,6 +1,7 @@
 import ComdCoordinatorCore
 import Foundation
 import ComdLocations
+import ComdRecipes
 import ComdSettings
 package import ComdStore
 import ComdTasks
@@ -12,7 +13,8 @@ package func resultText(_ report: RunReport) -> String {
   var parts = [verdict.text, LearningCurve(report)?.text, skippedText(report)].compactMap(\.self)
   if let student = report.student?.path {
     parts.append(
-      "student: \(student)\nto use it: comd predict \(student) IMAGES --out answers.jsonl")
+      "student: \(student)\n"
+        + "to use it: comd predict \(shellWord(student)) IMAGES --out answers.jsonl")
   }
   return parts.joined(separator: "\n\n")
 }
@@ -24,7 +26,7 @@ extension Verdict {
   private static let rowsMax = 20
 
   var text: String {
-    var parts = [([headline] + reasons).joined(separator: " ")]
+    var parts = [([headline] + reasons).joined(separator: "\n")]
     if !advice.isEmpty {
       parts.append("What to change:\n" + advice.map { "- " + $0 }.joined(separator: "\n"))
     }
@@ -46,9 +48,10 @@ extension Verdict {
     case .needsFallback where hasHumanTeacher == true:
       "The student is good enough if a person checks its least confident answers."
     case .goodEnough: "The student is good enough to replace the teacher."
-    case .needsFallback: "The student needs a fallback: with --fallback, it is good enough."
+    case .needsFallback:
+      "The student needs a fallback: the teacher has to answer its least confident images."
     case .notGoodEnough: "The student is not good enough."
-    case .unknown: "It is unknown whether the student is good enough."
+    case .unknown: "Inconclusive: the student may or may not be good enough."
     }
   }
 
@@ -63,18 +66,20 @@ extension Verdict {
         "The two agree on \(text(agreement.student)) of the validation images.",
       ]
     }
-    var all = [agreementSentence]
+    var all = agreementSentences
     if let effective = agreement.student.effective {
       all.append(
-        "They count as \(Int(effective.rounded())), because near-duplicates, frames or "
-          + "images of one folder count once (--group-by).")
+        "The validation images count as \(Int(effective.rounded())) independent ones, because "
+          + "related images, such as near-duplicates, count once (see --group-by).")
     }
     if let students = agreement.student.students {
-      all.append("The interval allows for the \(students) students that were measured on them.")
+      all.append(
+        "The interval is widened, because \(students) students were measured on the same images.")
     }
     if let unmeasuredImages {
       all.append(
-        "Another \(unmeasuredImages) have no valid answer of the teacher, and count against it.")
+        "Another \(unmeasuredImages) images have no valid answer from the teacher, and count "
+          + "against the student.")
     }
     if !beatsMajority, outcome != .goodEnough {
       all.append(
@@ -86,12 +91,11 @@ extension Verdict {
     if outcome == .goodEnough, restsOnLabels, let accuracy,
       accuracy.difference.lowerBound < -accuracyLossMax
     {
-      all.append("The labels alone do not show that, but it disagrees too rarely to lose more.")
+      all.append(
+        "The labels alone cannot rule out a larger loss, but the student disagrees with the "
+          + "teacher too rarely for one.")
     }
-    if let moreImages {
-      let noun = restsOnLabels ? "labels" : "validation images"
-      all.append("About \(grouped(moreImages)) more \(noun) would decide.")
-    }
+    if let moreImagesSentence { all.append(moreImagesSentence) }
     if let share = fallbackShare, share > 0, hasHumanTeacher == true {
       all.append(
         "For an accuracy of \(percent(assessedFallbackAgreement)), check the \(percent(share)) of "
@@ -100,25 +104,36 @@ extension Verdict {
       let assessed = assessedFallbackAgreement
       let option = assessed == Self.fallbackAgreement ? "" : " with --agreement \(assessed)"
       all.append(
-        "To certify \(percent(assessed)) agreement, --fallback\(option) sends "
+        "To reach \(percent(assessed)) agreement, `comd predict --fallback`\(option) sends "
           + "\(percent(share)) of the images to the teacher."
       )
       if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
-        all.append("It may lower the accuracy, because the teacher is the less accurate model.")
+        all.append("A fallback may lower the accuracy, because the teacher is the weaker model.")
       }
     }
     return all
   }
 
-  private var agreementSentence: String {
-    let share = text(agreement.student)
-    let images = "\(agreement.student.total) validation images"
-    let bar = "all of that interval has to reach \(percent(agreementMin))"
-    if hasHumanTeacher == true {
-      return "Its accuracy is \(share) on \(images)" + (restsOnLabels ? "." : "; \(bar).")
-    }
-    let sentence = "It agrees with the teacher on \(share) of \(images)"
-    return sentence + (restsOnLabels || followsNames ? "." : "; without labels, \(bar).")
+  private var agreementSentences: [String] {
+    let share = agreement.student
+    let interval = share.interval
+    let ends = String(format: "%.0f to %.0f", 100 * interval.lowerBound, 100 * interval.upperBound)
+    let measured =
+      hasHumanTeacher == true
+      ? "Its accuracy is \(percent(share.value)) on"
+      : "It agrees with the teacher on \(percent(share.value)) of"
+    let sentence = "\(measured) \(share.total) validation images (95 % interval \(ends))."
+    if restsOnLabels || followsNames { return [sentence] }
+    let target = String(format: "the target of %g %%", 100 * agreementMin)
+    let meaning =
+      if interval.lowerBound >= agreementMin {
+        "The whole interval is above \(target)."
+      } else if interval.upperBound < agreementMin {
+        "The whole interval is below \(target)."
+      } else {
+        "The interval includes \(target), so the student alone may fall short of it."
+      }
+    return [sentence, meaning]
   }
 
   /// Compares both models on the human labels, and says what those decide.
@@ -194,7 +209,7 @@ extension Verdict {
     guard restsOnAgreement, !weak.isEmpty else { return [] }
     let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
     return [
-      "It often disagrees where the teacher answers " + names.joined(separator: ", ")
+      "The student often disagrees where the teacher answers " + names.joined(separator: ", ")
         + ". If these classes matter, look at the disagreements in report.html."
     ]
   }
@@ -217,10 +232,10 @@ extension Verdict {
     }
     if unusedImages > 0 {
       all.append(
-        "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
-          + "--max-teacher-requests.")
+        "Raise --max-teacher-requests: the student was trained on \(trainingImages) images, and "
+          + "\(unusedImages) more are unused.")
     } else {
-      all.append("It had \(trainingImages) training images: add more.")
+      all.append("Add images to the folder: the student was trained on \(trainingImages).")
     }
     if let classifier {
       all += nextStudents(after: classifier)
@@ -235,10 +250,10 @@ extension Verdict {
     guard restsOnAgreement else { return [] }
     var all: [String] = []
     let hasEnoughToLabel = agreement.student.total >= Self.labelsMin
-    if moreImages != nil || !hasEnoughToLabel {
-      let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
-      all.append(
-        "To decide, give the next run more images and requests, and --validation-size \(size).")
+    let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
+    if size > agreement.student.total, size <= validationSizeMax {
+      let limit = unusedImages > 0 ? ", and raise --max-teacher-requests" : ""
+      all.append("For a clearer verdict, give the next run --validation-size \(size)\(limit).")
     }
     if hasEnoughToLabel, hasHumanTeacher != true {
       all.append(
@@ -276,7 +291,7 @@ extension Verdict {
     var all = [paybackSentence, slownessSentence, earlyExitSentence].compactMap(\.self) + notes
     if let classifier, classifier.trials.count > 1 {
       all.append(
-        "For another student of those tried, without new requests: "
+        "To get one of the other students that were tried, without new requests: "
           + "`\(classifier.rerun) --student NAME`")
     }
     return all
@@ -287,8 +302,8 @@ extension Verdict {
     let layers = exits.layers.map(String.init).joined(separator: ", ")
     let share = exits.gigaflops / max(1e-9, classifier.chosen.gigaflops)
     return
-      "Easy images leave the encoder early (exits after layer \(layers)), so the student takes "
-      + "about \(wholePercent(min(1, max(0, share)))) of the FLOPs of its full depth."
+      "Easy images leave the encoder early (exits after layer \(layers)), so the student needs "
+      + "about \(wholePercent(min(1, max(0, share)))) of the compute of its full depth."
   }
 
   private var paybackSentence: String? {

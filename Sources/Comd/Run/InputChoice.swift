@@ -12,9 +12,6 @@ import ComdStore
 import ComdTasks
 import ComdTransformer
 
-/// The longer sides, in pixels, to try for a vision encoder that takes images of any size.
-let inputSidesWithoutTiles = [384, 768, 1_280, 2_048]
-
 /// The inputs that a student could have, and how they are measured.
 struct InputChoice: Sendable {
   /// A training image, with its label or the teacher's answer.
@@ -189,7 +186,7 @@ extension InputChoice {
     guard canAskTeacher, labels.contains(nil) else { return labels }
     do {
       return try await preview.asking(settings, reporter) { teacher in
-        try await reporter.map(items, "answering", unit: "images") { item -> String? in
+        try await reporter.map(items, "asking the teacher", unit: "images") { item -> String? in
           if let label = item.label { return label.text }
           do {
             return try await teacher.answer(preview.image(item)).answer.text

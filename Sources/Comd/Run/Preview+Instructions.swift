@@ -63,7 +63,7 @@ extension InstructionPreview {
   func examples(_ settings: RunSettings, _ reporter: Reporter) async throws -> Timed<[Example]> {
     try await budget.withTeacher(of: settings, reporter) { [self] teacher in
       try await teacher.timing {
-        try await reporter.map(items, "answering", unit: "instructions") {
+        try await reporter.map(items, "asking the teacher", unit: "instructions") {
           try await self.example(of: $0, from: teacher)
         }
       }

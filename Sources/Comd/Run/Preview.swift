@@ -113,7 +113,7 @@ private struct Preview: Sendable {
   }
 
   private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
-    try await reporter.map(shown, "answering", unit: "images") { item in
+    try await reporter.map(shown, "asking the teacher", unit: "images") { item in
       var row = Findings.Answer(image: item.name, label: item.label?.text)
       do {
         let (answer, reply) = try await model.answer(stored.image(item))
@@ -150,7 +150,7 @@ private struct Preview: Sendable {
   private func forecast(_ answers: [Findings.Answer], timing: TeacherTiming) throws -> Findings {
     let split = stored.split
     var findings = Findings(answers: answers, teacherRequests: split.requests)
-    findings.studentSeconds = try? studentSeconds(settings, split)
+    findings.studentSeconds = try? TaskForecast(settings, split).studentSeconds()
     try findings.extrapolate(timing, stored.budget.ledger, settings)
     return findings
   }

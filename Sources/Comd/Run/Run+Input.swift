@@ -29,7 +29,7 @@ extension Run {
       examples = try await choice.examples(of: task, from: preview)
     }
     return try applying(choice.trial(on: examples), of: choice) {
-      try studentSeconds($0, preview.split, like: examples.first.map(\.shape))
+      try TaskForecast($0, preview.split, like: examples.first.map(\.shape)).studentSeconds()
     }
   }
 

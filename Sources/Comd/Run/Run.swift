@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDomain
 public import ComdExecutors
@@ -176,6 +177,7 @@ public struct Run: Sendable {
   package func start(_ workers: LocalCluster.Workers, threads threadsPerWorker: Int) async throws
     -> Result
   {
+    let began = ContinuousClock.now
     var local = LocalCluster(
       folder: folder, workers: workers, threads: threadsPerWorker, reporter: reporter)
     local.engine = settings.engine
@@ -191,6 +193,9 @@ public struct Run: Sendable {
       try await local.run {
         try await service.run(stop: stop, onListening: $0, onProgress: reporter.onStatus)
       }
+    }
+    if case .finished = end, !settings.isLabeling {
+      reporter.info("finished in \(clock((.now - began) / .seconds(1)))")
     }
     let result = try result(end)
     local.removeCaches()
@@ -239,7 +244,8 @@ public struct Run: Sendable {
     let page = folder + "/report.html"
     do {
       try writeReportPage(report, runFolder: folder, toFile: page)
-      reporter.info("report: \(page), as JSON: \(file)")
+      // Labeling completes the page later.
+      if !settings.isLabeling { reporter.info("report: \(page), as JSON: \(file)") }
     } catch {
       reporter.warning("report: \(file); the HTML report could not be written: \(error)")
     }

@@ -1,5 +1,6 @@
 import ComdDomain
 import ComdLocations
+import ComdRecipes
 import ComdSettings
 import ComdTasks
 import ComdTransformer

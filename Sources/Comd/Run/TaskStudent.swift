@@ -112,9 +112,6 @@ private func student(at path: String, with resolution: TaskSettings.Resolution) 
 }
 
 extension ModelOutline {
-  /// The side of the vision encoder's input, in pixels; nil if it takes any size.
-  var tileSide: Int? { vlm.flatMap { $0.tower.traits.takesAnySize ? nil : $0.tower.imageSize } }
-
   /// Refuses a resolution below the size for which the vision encoder was trained.
   func requireWholeTile(at side: Int) throws {
     guard let tileSide, side < tileSide else { return }

@@ -103,5 +103,9 @@ package func requireModel(_ option: String, _ model: String) throws {
   if ["--teacher", "--fallback"].contains(option), Teacher(model).isHuman {
     throw ComdError.invalidInput("\(option): only `comd run` and `comd label` can ask a person")
   }
+  if model.hasSuffix(".onnx") {
+    throw ComdError.invalidInput(
+      "\(option): an ONNX file runs in Python, with `comd.load`; here, pass the student's folder")
+  }
   if hubName(model) == nil { try requireFile(option, model) }
 }

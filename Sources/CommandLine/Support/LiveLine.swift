@@ -67,6 +67,7 @@ final class LiveLine: Sendable {
 
   /// Writes a final, permanent line; the next task starts a new progress display.
   func finish(_ line: String) {
+    clear()
     write(logLine(line))
     state.withLock { $0.shownAt = nil }
   }

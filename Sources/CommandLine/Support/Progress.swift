@@ -33,80 +33,105 @@ private func makeReporter(log file: LogFile?, isVerbose: Bool) -> Reporter {
     case .progress(let update): liveLine.show(update.text.printableLine)
     }
   }
-  let bars = Mutex(PhaseBars())
+  let bars = Mutex(StageBars())
   reporter.serviceLog = { makeLogger($0, file: file, isVerbose: isVerbose) }
   reporter.onStatus = { status in
     if isVerbose { return liveLine.show(status.screenText) }
-    if let ended = bars.withLock({ $0.update(status, at: .now) }) { liveLine.finish(ended) }
-    if status.preparing != nil || status.progress.total > 0 || status.progressLines.count > 1 {
-      liveLine.show(status.progressLines.map(\.printableLine).joined(separator: "\n"))
-    }
+    let (ended, current) = bars.withLock { $0.update(status, at: .now) }
+    if let ended { liveLine.finish(ended) }
+    if current == nil, status.preparing == nil, status.obstacle == nil { return }
+    liveLine.show(status.progressLines(of: current).map(\.printableLine).joined(separator: "\n"))
   }
   return reporter
 }
 
-/// Finds the moment at which a phase's progress bar becomes a permanent line.
-struct PhaseBars {
-  private var current: (progress: StatusReport.Progress, since: ContinuousClock.Instant)?
-  private var training: StatusReport.Training?
+/// Follows the stages of a run, and finds the moment at which a bar becomes a permanent line.
+struct StageBars {
+  private var current: (stage: Stage, since: ContinuousClock.Instant)?
+  /// The furthest step of the latest training run.
+  private var furthest: StatusReport.Training?
 
-  /// - Returns: the last line of the phase before, if that has just ended and has had work.
-  mutating func update(_ status: StatusReport, at now: ContinuousClock.Instant) -> String? {
-    let new = status.progress
+  /// - Returns: the last line of a stage that has just ended, and the stage to show now.
+  mutating func update(_ status: StatusReport, at now: ContinuousClock.Instant)
+    -> (ended: String?, current: Stage?)
+  {
+    // After a rollback to a checkpoint, which is logged, the bar waits for training to catch up.
+    var status = status
+    if let furthest, let training = status.training, furthest.name == training.name {
+      status.training?.steps = max(training.steps, furthest.steps)
+    }
+    furthest = status.training
+
+    let new = status.stage == nil ? nil : status.progress
     let old = current
-    let isSame = new.title == old?.progress.title
-    let stepsBefore = training?.steps ?? 0
-    let stepsNow = status.training?.steps ?? 0
-    let isRolledBack = training?.name == status.training?.name && stepsBefore > stepsNow
-    training = status.training
-    // Between its last job and the next phase, a phase may look empty.
-    if !isSame || new.total > 0 { current = (new, isSame ? old?.since ?? now : now) }
-    guard !isSame, !isRolledBack, let (last, since) = old, last.total > 0 else { return nil }
-    // The line has no count, because the phase may have got more jobs since its last status.
-    return "\(last.title)  \(bar(1))  in \(clock((now - since) / .seconds(1)))"
+    let isSame = new?.title == old?.stage.title && new?.total == old?.stage.total
+    current = new.map { ($0, isSame ? old?.since ?? now : now) }
+    guard !isSame, let (last, since) = old, last.total > 0 else { return (nil, new) }
+    let seconds = (now - since) / .seconds(1)
+    return (finishedBar(last.title, unit: last.unit, count: last.total, seconds: seconds), new)
   }
 }
 
 extension ProgressUpdate {
   /// A bar if the total is known, the count, the mean throughput since the start, and the ETA.
   var text: String {
+    let title = capitalized(phase)
     let seconds = (elapsed ?? .zero) / .seconds(1)
+    if isFinal, completed >= total ?? 0 {
+      return finishedBar(title, unit: unit, count: completed, seconds: seconds)
+    }
     let rate = seconds > 0 ? Double(completed) / seconds : 0
     let speed = rate > 0 ? "  \(short(rate)) \(unit)/s" : ""
-    guard let total, total > 0 else { return "\(phase)  \(completed) \(unit)\(speed)" }
+    guard let total, total > 0 else { return "\(title)  \(completed) \(unit)\(speed)" }
     let missing = total - completed
     let left = rate > 0 && missing > 0 ? "  \(clock(Double(missing) / rate)) left" : ""
-    return progressBar(phase, unit: unit, done: completed, total: total) + speed + left
+    // An estimate may grow, and a bar would then move backward.
+    if isTotalEstimated { return "\(title)  \(completed) of about \(total) \(unit)\(left)" }
+    return progressBar(title, unit: unit, done: completed, total: total) + speed + left
   }
 }
 
 extension StatusReport {
   /// The state of the run in one line, with a progress bar.
-  var progressText: String { progressLines.joined(separator: "  ") }
+  var progressText: String { progressLines(of: progress).joined(separator: "  ") }
 
-  /// The progress bar and, if there is one, the reason why it does not move.
-  fileprivate var progressLines: [String] {
-    if let preparing { return [ProgressUpdate(preparing).text] }
-    let shown = progress
-    let count = workers.count { $0.isEndpoint != true }
-    // Whether another encoder is tried depends on the result of this one.
-    let left = phase.hasPrefix("probing") ? "left for these features" : "left"
-    let parts: [String?] = [
-      shown.total > 0
-        ? progressBar(shown.title, unit: shown.unit, done: shown.done, total: shown.total)
-        : shown.title,
-      shown.unit == "steps"
-        ? training?.loss.map { "loss \(rounded($0, 3))" }
-        : jobsPerSecond.map { "\(short($0)) jobs/s" },
-      shown.secondsLeft.flatMap { $0 >= 1 ? "\(clock($0)) \(left)" : nil },
-      runEtaSeconds.flatMap { $0 >= 1 ? "(\(clock($0)) in the run)" : nil },
-      count == 1 ? nil : "\(count) workers",
-    ]
-    let isWaiting = paused || count == 0 && phase != "finished"
-    return [
-      parts.compactMap(\.self).joined(separator: "  "), isWaiting ? waitingFor : troubles?.first,
-    ].compactMap(\.self)
+  private var workerCount: Int { workers.count { $0.isEndpoint != true } }
+
+  /// The reason why the run does not advance, if there is one.
+  fileprivate var obstacle: String? {
+    let isWaiting = paused || workerCount == 0 && phase != "finished"
+    return isWaiting ? waitingFor : troubles?.first
   }
+
+  fileprivate func progressLines(of stage: Stage?) -> [String] {
+    if let preparing { return [ProgressUpdate(preparing).text] }
+    guard let stage else { return [obstacle].compactMap(\.self) }
+    let headline =
+      stage.total > 0
+      ? progressBar(stage.title, unit: stage.unit, done: stage.done, total: stage.total)
+      : stage.title
+    let loss = stage.unit == "steps" ? training?.loss.map { "loss \(rounded($0, 3))" } : nil
+    let details = [timeLeft, loss, workerCount == 1 ? nil : "\(workerCount) workers"]
+      .compactMap(\.self).joined(separator: ", ")
+    return [headline, details.isEmpty ? nil : "(\(details))", obstacle].compactMap(\.self)
+  }
+
+  /// One estimate: that of the whole run, or else that of the stage.
+  private var timeLeft: String? {
+    guard let seconds = runEtaSeconds else {
+      return stageSecondsLeft.flatMap { $0 >= 1 ? "\(clock($0)) left in this stage" : nil }
+    }
+    if seconds < 1 { return nil }
+    if seconds < 60 { return "under a minute left in the run" }
+    let rough = seconds < 3_600 ? "\(Int((seconds / 60).rounded())) min" : clock(seconds)
+    return "about \(rough) left in the run"
+  }
+}
+
+/// The titles are padded, so that the lines of a run form a table.
+private func finishedBar(_ title: String, unit: String, count: Int, seconds: Double) -> String {
+  let padding = String(repeating: " ", count: max(0, 31 - title.count))
+  return "\(title)\(padding)  \(bar(1))  \(count) \(unit) in \(clock(seconds))"
 }
 
 private func bar(_ share: Double) -> String {

@@ -26,12 +26,26 @@ struct TaskOptions: ParsableArguments {
     help: ArgumentHelp("A JSON Schema that every answer must match.", valueName: "file"),
     completion: .file())
   var schema: String?
+
+  func validate() throws {
+    try requireFile("--schema", schema)
+    if choices != nil, choicesFile != nil {
+      throw ValidationError("Pass --choices or --choices-file, not both.")
+    }
+  }
+
+  var choiceNames: [String]? { (choices ?? choicesFile)?.names }
+}
+
+/// How a task's images are read and answered. Few tasks need these options.
+struct AnsweringOptions: ParsableArguments {
   @Option(
     name: .customLong("max-new-tokens"),
     help:
-      "Maximum number of tokens in an answer (for a task, default: \(ImageTask.defaultMaxTokens)).")
+      "Maximum number of tokens in an answer (for a task, default: \(ImageTask.defaultMaxTokens))."
+  )
   var maxTokens: Int?
-  @Flag(inversion: .prefixedNo, help: "Correct --choices for the model's bias.")
+  @Flag(inversion: .prefixedNo, help: "Correct the model's bias toward some of the choices.")
   var calibration = true
   @Option(
     help: ArgumentHelp(
@@ -53,14 +67,8 @@ struct TaskOptions: ParsableArguments {
   var allowBlankImages = false
 
   func validate() throws {
-    try requireFile("--schema", schema)
     try require("--max-new-tokens", maxTokens, in: 1...100_000)
-    if choices != nil, choicesFile != nil {
-      throw ValidationError("Pass --choices or --choices-file, not both.")
-    }
   }
-
-  var choiceNames: [String]? { (choices ?? choicesFile)?.names }
 
   var imageOptions: ImageOptions {
     ImageOptions(pixelRange: pixelRange, alpha: alpha, allowsBlankImages: allowBlankImages)
@@ -87,12 +95,12 @@ struct EndpointOptions: ParsableArguments {
   var teacherPrice: TokenPrice?
   @Option(
     help: ArgumentHelp(
-      "The most that the endpoint may cost, over all reruns; needs --teacher-price.",
+      "The spending limit for the endpoint, over all reruns; needs --teacher-price.",
       valueName: "amount"))
   var budget: Double?
   @Option(
     help: ArgumentHelp(
-      #"Further fields of each request, such as '{"service_tier": "flex"}'; null removes one."#,
+      #"Extra fields for each request, such as '{"service_tier": "flex"}'; null removes one."#,
       valueName: "json"))
   var teacherExtraBody: String?
   @Option(
@@ -162,7 +170,7 @@ struct FallbackOptions: ParsableArguments {
   var teacherAnswers: String?
   @Option(
     help: ArgumentHelp(
-      "The most requests that an endpoint gets, over all reruns (for a server, default: "
+      "The request limit for an endpoint, over all reruns (for a server, default: "
         + "\(Serve.defaultMaxTeacherRequests)).", valueName: "count"))
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions

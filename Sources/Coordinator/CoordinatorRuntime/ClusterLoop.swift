@@ -45,6 +45,8 @@ package actor ClusterLoop: WorkerHost {
   private var recent: [StatusReport.Happening] = []
   private static let recentMax = 12
   private var forecast: PhaseHistory
+  /// The highest fraction so far, so that the dashboard's bar stays put when the estimate grows.
+  private var runProgress = 0.0
   /// The number of stored results at the last throughput sample, and its time.
   private var noted: (results: Int, at: Date)?
   private static let throughputEvery = 10.0
@@ -118,6 +120,10 @@ package actor ClusterLoop: WorkerHost {
     var status = machine.status()
     status.recent = recent
     let figures = recipeProgress.figures
+    status.stage = figures.stage
+    if let iteration = machine.phase.iteration, iteration > 1 {
+      status.stage?.title += ", iteration \(iteration)"
+    }
     status.iterations = figures.iterations
     status.tuningPool = figures.tuningPool
     status.cachePool = figures.cachePool
@@ -129,12 +135,15 @@ package actor ClusterLoop: WorkerHost {
     status.preparing = progress.current
     status.troubles? += troubles.sorted { $0.key < $1.key }.map(\.value)
     let date = Date().timeIntervalSince1970
+    let cores = status.workers.filter { $0.isEndpoint != true }.map(\.threads).reduce(0, +)
     let left = forecast.remaining(
-      in: machine.phase, left: status.etaSeconds, expected: figures.phases, at: date)
+      in: machine.phase, left: status.phaseTimeLeft, expected: figures.forecast,
+      with: .init(cores: cores, secondsPerRequest: figures.secondsPerRequest), at: date)
     if let left, !status.paused {
       status.runEtaSeconds = left
       let elapsed = forecast.elapsed(at: date)
-      status.runProgress = elapsed + left > 0 ? elapsed / (elapsed + left) : 1
+      runProgress = max(runProgress, elapsed + left > 0 ? elapsed / (elapsed + left) : 1)
+      status.runProgress = runProgress
     }
     return status
   }

@@ -63,6 +63,9 @@ public struct ChatServer: Sendable {
         let body = request.body
         return try await answer(preparation.run(bytes: body.count) { try ChatRequest(body) })
       case (.post, "/predict"): return try await predict(request)
+      case (_, "/predict"):
+        throw ChatProblem(
+          "/predict takes a POST request, as `curl -F image=@photo.jpg` sends it", status: 404)
       case (let method, let path):
         throw ChatProblem("not found: \(method.rawValue) \(path)", status: 404)
       }

@@ -64,6 +64,9 @@ struct CSVRecords: Sequence, IteratorProtocol {
     }
   }
 
+  /// All fields of the row that `next` has returned last, whether they were requested or not.
+  var allFields: [String] { ends.indices.map { String(decoding: field($0), as: UTF8.self) } }
+
   private func problem(_ line: Int, _ kind: DataProblem.Kind) -> DataProblem {
     DataProblem(file: bytes.file, record: places == nil ? nil : number, line: line, kind)
   }

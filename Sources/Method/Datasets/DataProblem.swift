@@ -131,7 +131,7 @@ extension DataProblem.Kind: CustomStringConvertible {
     case .severalImages(let count):
       "has \(count) images, but the models accept only one: keep one, or merge them"
     case .imageMissing(let name):
-      "image \(shown(name)) was not found: paths are relative to `data.images`"
+      "image \(shown(name)) was not found: paths are relative to the folder of images"
     case .imageAmbiguous(let name):
       "image \(shown(name)) was not found, but several files have the same name in a different "
         + "Unicode normalization: rename them"

@@ -35,15 +35,16 @@ public func readLabels(
   let expected =
     #"CSV with the header image,label, or JSON such as {"image": "1.jpg", "label": "a"}"#
   var bytes = BufferedFile(path, encoding: encoding)
-  let records: [Result<LabelRecord, DataProblem>]
+  var records: [Result<LabelRecord, DataProblem>] = []
   if bytes.isJSON() {
     records = JSONRecords(bytes, expected: expected).map { $0.read(LabelRecord.init) }
   } else {
     let columns = [CaptionFile.imageNames + idNames, labelNames]
-    records = CSVRecords(
-      bytes, columns: columns, optional: ["source", "label"], expected: expected
-    )
-    .map { $0.map(LabelRecord.init(row:)) }
+    var rows = CSVRecords(
+      bytes, columns: columns, optional: ["source", "label", "answer"], expected: expected)
+    while let row = rows.next() {
+      records.append(row.map { LabelRecord(row: $0, allFields: rows.allFields) })
+    }
   }
   return records.filter { (try? $0.get()).map { !trimmed($0.label).isEmpty } ?? true }
 }
@@ -55,12 +56,26 @@ private let labelNames = [
 /// The columns that name an image, mostly without its extension, if there is no other.
 private let idNames = ["image_id", "id"]
 
+/// The image that an ID stands for. A number may only count the rows, so the name of an image file
+/// in any other field takes precedence.
+private func imageName(id: String, otherFields: @autoclosure () -> [String]) -> String {
+  guard let digits = trimmed(id).wholeMatch(of: /([0-9]+)(\.0)?/)?.1 else { return id }
+  let file = otherFields().first { field in
+    field.wholeMatch(of: /(?i)[^:]+\.(jpe?g|png|webp|tiff?|bmp|gif|heic|avif)/) != nil
+  }
+  return file ?? String(digits)
+}
+
 extension LabelRecord {
-  /// - Parameter row: the image, the label or answer, and the columns `source` and `label`.
-  fileprivate init(row: Numbered<[String]>) {
-    self.init(line: row.line, image: row.value[0], label: row.value[1])
+  /// - Parameter row: the image, the label or answer, and then `source`, `label` and `answer`.
+  fileprivate init(row: Numbered<[String]>, allFields: @autoclosure () -> [String]) {
+    let label = row.value[1]
+    let image = imageName(id: row.value[0], otherFields: allFields().filter { $0 != label })
+    self.init(line: row.line, image: image, label: label)
     // As in JSON, a label that someone has added overrides the answer and its source.
-    if row.value[3].isEmpty { source = Source(rawValue: trimmed(row.value[2])) ?? .human }
+    guard row.value[3].isEmpty, let source = Source(rawValue: trimmed(row.value[2])) else { return }
+    self.source = source
+    if label.isEmpty { self.label = row.value[4] }
   }
 
   fileprivate init(_ numbered: Numbered<JSONValue>) throws(DataProblem.Kind) {
@@ -76,7 +91,13 @@ extension LabelRecord {
       self.init(line: line, image: image, label: texts.compactMap(\.text).joined(separator: ", "))
       return
     }
-    let id = idNames.compactMap { record[$0]?.name }.first
+    var otherFields: [String] = []
+    if case .object(let members) = record {
+      otherFields = members.filter { !labelNames.contains($0.name) }.compactMap(\.value.text)
+    }
+    let id = idNames.compactMap { record[$0]?.name }.first.map {
+      imageName(id: $0, otherFields: otherFields)
+    }
     guard let image = try record.image(in: CaptionFile.imageNames) ?? id else {
       throw .missing("image")
     }

@@ -11,6 +11,14 @@ public enum Completion: Hashable, Sendable, CustomStringConvertible {
   /// The classifier has selected no further images.
   case enoughAnswers(afterIteration: Int)
 
+  /// Whether the run has done less than the user expects, who should then be told why.
+  public var isEarly: Bool {
+    switch self {
+    case .allIterations, .enoughAnswers: false
+    case .nothingNew, .noGain, .exhausted: true
+    }
+  }
+
   public var description: String {
     switch self {
     case .allIterations: "all iterations are done"

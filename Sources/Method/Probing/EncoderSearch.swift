@@ -38,7 +38,8 @@ public struct EncoderSearch: Sendable {
     case choose(Trial)
   }
 
-  static let pilotImages = 250
+  /// The images on which every encoder is tried first.
+  public static let pilotImages = 250
   /// The most images of a trial. More would take long, and hardly change a comparison.
   public static let imagesMax = 2_000
   /// A loss of agreement is accepted if it is within its standard error, clamped to this range.

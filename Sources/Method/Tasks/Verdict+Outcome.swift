@@ -103,6 +103,19 @@ extension Verdict {
     return Int(((scale - 1) * images).rounded(.up))
   }
 
+  /// The largest validation set that is worth advising: half of the folder.
+  public var validationSizeMax: Int {
+    (trainingImages + unusedImages + agreement.student.total) / 2
+  }
+
+  /// Says how much more evidence would decide the outcome; nil if the folder is too small for that.
+  public var moreImagesSentence: String? {
+    let measured = restsOnLabels ? accuracy?.student.total ?? 0 : agreement.student.total
+    guard let moreImages, measured + moreImages <= validationSizeMax else { return nil }
+    return
+      "About \(moreImages) more \(restsOnLabels ? "labels" : "validation images") would decide."
+  }
+
   /// The sentences about `weakClasses`, with which `reservations` ends.
   private var weakClassReservations: [String] { WeakClass.sentences(about: weakClasses ?? []) }
 

@@ -102,6 +102,22 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var label: String?
   }
 
+  /// An image that illustrates the task in the report.
+  public struct Example: Codable, Equatable, Sendable {
+    public var image: String
+    public var digest: Digest
+    public var teacher: String
+    /// Absent for a training image.
+    public var student: String?
+
+    public init(image: String, digest: Digest, teacher: String, student: String? = nil) {
+      self.image = image
+      self.digest = digest
+      self.teacher = teacher
+      self.student = student
+    }
+  }
+
   /// What a model costs, as measured in the run.
   public struct Speed: Codable, Equatable, Sendable {
     /// The speed of one worker, or of an endpoint at the concurrency that the run reached.
@@ -170,6 +186,9 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// A few disagreements with the teacher, beginning with those of which the student is most
   /// confident.
   public var disagreements: [Disagreement]
+  /// A few images with different answers, chosen without regard to the student's. They are
+  /// validation images, or training images if the run has no validation set.
+  public var examples: [Example]?
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
   public var trainingImages: Int

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -116,7 +117,9 @@ struct Augmentor {
     let list = Requests(array, for: requests, index: \.index, record: \.sources.first?.record) {
       [inputs] in inputs.requests.newInstructions($0, iteration: iteration)
     }
-    try await run.ask(list, followedBy: others)
+    let subject = array == .validationInstructions ? "validation questions" : "new instructions"
+    let stage = Stage(others > 0 ? "Testing the augmentor" : "Writing " + subject)
+    try await run.ask(list, as: stage, followedBy: others)
     let replies = try run.store.results(of: array)
     return requests.map { $0.proposals(in: replies[$0.index]) }
   }

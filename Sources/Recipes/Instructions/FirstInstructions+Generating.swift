@@ -1,4 +1,5 @@
 import ComdBlobStore
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -66,7 +67,8 @@ extension FirstInstructions {
     let requests = Requests(
       .firstInstructions, for: items, index: \.index, record: { [names] in names[$0.image] },
       request: inputs.requests.firstInstruction)
-    try await run.ask(requests, followedBy: others)
+    let title = others > 0 ? "Testing the teacher" : "Writing the first instructions"
+    try await run.ask(requests, as: Stage(title, unit: "instructions"), followedBy: others)
     let results = try run.store.results(of: .firstInstructions)
     let prompts = inputs.preparation.prompts
     let replies = items.map { item in

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -108,18 +109,11 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
 
   let data = InstructionData(inputs: inputs, plan: plan, importedPools: pools)
   let method = inputs.settings.method
+  let forecast = data.forecast()
   run.progress.show(pools)
   run.progress.update { figures in
     figures.iterations = method.iterations
-    figures.phases = method.expectedPhases { iteration in
-      let trained: [RunPhase] = [
-        .answering(iteration), .fineTuning(iteration), .evaluating(iteration),
-      ]
-      return data.augments ? trained + [.assessing(iteration)] : trained
-    } between: { iteration in
-      data.augments ? .augmenting(iteration) : .selecting(iteration)
-    }
-    if plan.completesFirstInstructions { figures.phases.insert(.augmenting(0), at: 0) }
+    figures.forecast = forecast
   }
   return data
 }

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -28,7 +29,7 @@ struct InstructionTeacher {
   /// Asks again for those answers of earlier phases that have been retracted. Usually there are
   /// none.
   func replaceRetractedAnswers(to instructions: [Instruction]) async throws {
-    try await run.ask(requests(instructions[...]), toleratesFailures: true)
+    try await run.ask(requests(instructions[...]), as: .replacingAnswers, toleratesFailures: true)
   }
 
   /// The answer that the student's is compared with; nil if its job was quarantined, or if the

@@ -44,7 +44,8 @@ struct Judge {
       let studentRequests = Requests(studentArray, about: remaining[...]) { [inputs] in
         inputs.requests.answer(of: student, to: $0, iteration: iteration)
       }
-      let stream = run.stream(studentRequests)
+      let stream = run.stream(
+        studentRequests, as: Stage("Assessing the student", unit: "instructions"))
       var pending = PendingAssessments(inputs, scores: scores, iteration: iteration, on: stream)
       // The status also counts the judgments of those answers that have not arrived yet.
       let judgmentsPerAnswer = scores == .agreement ? 0 : PresentationOrder.allCases.count
@@ -161,7 +162,7 @@ struct Judge {
           of: pairs[question.pair], for: question, scores: trial.scores(attempt: question.attempt))
       }
       // A judge that fails is an outcome of the trial, and no reason to abort the run.
-      try await run.ask(requests, toleratesFailures: true)
+      try await run.ask(requests, as: Stage("Testing the judge"), toleratesFailures: true)
       let replies = try run.store.results(of: .judgeTrial)
       for question in questions { trial.receive(replies[question.index], to: question) }
     }

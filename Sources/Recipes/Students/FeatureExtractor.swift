@@ -1,4 +1,5 @@
 import ComdBlobStore
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -7,7 +8,6 @@ package import ComdSettings
 import ComdStore
 import ComdTasks
 import ComdTransformer
-import Logging
 
 /// What a frozen vision encoder computes for one image: the pooled outputs of its feature layers.
 struct FeatureVector: Hashable, Sendable {
@@ -105,18 +105,15 @@ struct FeatureExtractor {
   /// Has the workers compute the features that the ledger lacks.
   ///
   /// - Returns: the images whose features no worker could compute.
-  func computeFeatures(of images: [Digest], _ run: RunContext) async throws -> Set<Digest> {
+  func computeFeatures(
+    of images: [Digest], as stage: Stage = .extractingFeatures, _ run: RunContext
+  ) async throws -> Set<Digest> {
     let missing = try withoutFeatures(images)
     if missing.isEmpty { return [] }
-    let quarantined = try run.store.quarantinedIndices(of: array)
-    let count = missing.count { !quarantined.contains($0.jobIndex) }
-    if count > 0 {
-      task.inputs.log.notice("\(name(with: config)): computing the features of \(count) images")
-    }
     let requests = Requests(
       array, for: missing, index: \.jobIndex, record: { "\($0)" }, request: request)
     try await run.ask(
-      requests, toleratesFailures: Self.canSpare(missing.count, of: Set(images).count))
+      requests, as: stage, toleratesFailures: Self.canSpare(missing.count, of: Set(images).count))
     return try Set(withoutFeatures(missing))
   }
 
@@ -162,4 +159,8 @@ extension ClassifierConfig {
     try self.init(
       encoderAt: encoder.folder ?? encoder.model, side: encoder.pixels, layers: encoder.layers)
   }
+}
+
+extension Stage {
+  static let extractingFeatures = Stage("Extracting features", unit: "images")
 }

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDomain
 import ComdFormats
@@ -32,9 +33,13 @@ final class FeatureStore {
 
   /// Has the workers compute the features that the ledger lacks, and notes the images for which
   /// that fails.
-  func compute(of images: [Digest], with encoder: Int) async throws {
-    let failed = try await extractor(encoder).computeFeatures(of: images.filter(isReadable), run)
+  func compute(of images: [Digest], with encoder: Int, as stage: Stage = .extractingFeatures)
+    async throws
+  {
+    let failed = try await extractor(encoder).computeFeatures(
+      of: images.filter(isReadable), as: stage, run)
     unreadable.formUnion(failed)
+    run.progress.begin(Stage("Fitting the classifier", endsPhase: stage.endsPhase))
   }
 
   /// Whether the run has used an encoder, which then needs no download.

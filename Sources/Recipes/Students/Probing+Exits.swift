@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdDistillation
 import ComdDomain
 import ComdFormats

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdTransformer
 import ComdFormats
 import ComdProbing
@@ -32,7 +33,8 @@ extension Probing {
       switch search.next {
       case .evaluate(let encoder, let count):
         let countBefore = examples.count
-        try await computeFeatures(of: examples.prefix(count).images, with: encoder)
+        try await computeFeatures(
+          of: examples.prefix(count).images, with: encoder, as: stage(ofTrying: encoder))
         guard examples.count == countBefore else {
           // Trials are compared image by image, so they begin again without the unreadable images.
           search = EncoderSearch(encoders: features.encoders.count, images: examples.count)
@@ -46,6 +48,13 @@ extension Probing {
         return choice(of: trial, among: candidates, comparedWith: search.trials)
       }
     }
+  }
+
+  private func stage(ofTrying encoder: Int) -> Stage {
+    let count = features.encoders.count
+    let title =
+      count > 1 ? "Comparing encoders (\(encoder + 1) of \(count))" : Stage.extractingFeatures.title
+    return Stage(title, unit: "images", endsPhase: false)
   }
 
   /// Compares the depths of one encoder.
@@ -116,14 +125,11 @@ extension Probing {
     let candidates = try crossValidate(encoder, upTo: lastLevels(of: encoder), on: sample)
     let extractor = try features.extractor(encoder)
     let config = extractor.config
-    let scores = candidates.map(\.trial).bestOfEachDepth.map { trial in
-      let depth = config.featureLayers[trial.levels.upperBound]
-      return String(format: "%.1f %% with ", 100 * trial.agreement) + "\(depth)"
-    }
+    let best = candidates.map(\.trial.agreement).max() ?? 0
     log.notice(
       """
-      \(extractor.name(with: config)): on \(sample.count) images, cross-validated agreement is \
-      \(scores.joined(separator: ", ")) layers
+      \(extractor.modelName) at \(config.encoder.imageSize) pixels has a cross-validated agreement \
+      of \(String(format: "%.1f %%", 100 * best)) on \(sample.count) images
       """)
     return candidates
   }

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdDistillation
 import ComdBlobStore
 import ComdCoordinatorRuntime
@@ -106,7 +107,8 @@ final class Probing {
   private func logStudent(_ report: ClassifierReport) {
     let usesNames = report.usesClassNames == true
     log.notice(
-      "the student is \(report.chosen.student)\(usesNames ? ", with the class names" : "")")
+      "the student is \(report.chosen.student)\(usesNames ? ", and also uses the class names" : "")"
+    )
     if !usesNames, !task.options.descriptions.isEmpty {
       log.warning(
         """
@@ -149,8 +151,10 @@ final class Probing {
   /// Has the workers compute features, and removes the examples for which that fails.
   ///
   /// - Throws: `PreparationError.model` if too few examples are left.
-  func computeFeatures(of images: [Digest], with encoder: Int) async throws {
-    try await features.compute(of: images, with: encoder)
+  func computeFeatures(
+    of images: [Digest], with encoder: Int, as stage: Stage = .extractingFeatures
+  ) async throws {
+    try await features.compute(of: images, with: encoder, as: stage)
     examples.remove(features.unreadable)
     try requireEnoughExamples()
   }

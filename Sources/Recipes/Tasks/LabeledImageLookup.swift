@@ -79,6 +79,8 @@ struct LabeledImageLookup {
           + existing(Self.extensions.map { beside + "." + $0 })
       },
       { UInt64(written).flatMap { byNumber[$0] } ?? [] },
+      // `csvCell` inserts a space, so that no spreadsheet takes a part of the name for a formula.
+      { existing([relative.replacing(/([;\t\r\n]"*) ([=+@-])/) { $0.1 + $0.2 }]) },
     ]
     for rule in rules {
       let found = rule()

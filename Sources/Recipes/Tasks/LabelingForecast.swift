@@ -1,4 +1,7 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -13,9 +16,11 @@ struct LabelingForecast {
 
   private let task: PlannedTask
   private let agreement: Double
+  private let progress: RecipeProgress
 
   /// - Parameter agreement: the agreement at which the whole folder is to be labeled.
-  init(_ task: PlannedTask, agreement: Double) {
+  init(_ task: PlannedTask, agreement: Double, _ progress: RecipeProgress) {
+    self.progress = progress
     self.task = task
     self.agreement = agreement
   }
@@ -34,12 +39,21 @@ struct LabelingForecast {
       left: min(outlook.answers ?? leftByCount, leftByCount))
 
     let total = known + forecast
-    let cost = outlook.cost.map { String(format: ", which cost %.2f", $0 * Double(total)) } ?? ""
+    let cost = outlook.cost.map { String(format: ", at a cost of %.2f", $0 * Double(total)) } ?? ""
     task.inputs.log.notice(
       """
-      forecast after \(known) answers: \(total) in all for \(split.images) images\(cost); fewer if \
-      the student improves
+      estimated total after \(known) answers: about \(total) requests for \(split.images) \
+      images\(cost)
       """)
+    progress.update { figures in
+      // The certificate's requests follow the run.
+      var afterwards = figures.forecast.last ?? PhaseForecast(.finished)
+      afterwards.requests = max(0, forecast - count)
+      figures.forecast = [
+        PhaseForecast(.answering(iteration + 1), requests: count),
+        PhaseForecast(.probing(iteration + 1)), afterwards,
+      ]
+    }
     let savesLessThanQuarter = 4 * total > 3 * split.images
     if uncertainty.examples >= Self.trustedExamplesMin, savesLessThanQuarter {
       try warnOnce(noise: uncertainty.noise)

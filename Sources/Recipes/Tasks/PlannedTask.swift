@@ -1,4 +1,5 @@
 import ComdBlobStore
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -60,7 +61,8 @@ struct PlannedTask: Sendable {
         let answers = validation.answers(in: replies, isZeroShot: iteration == 0)
         return validation.score(student: answers, teacher: teacher)
       },
-      teacherCount: { try mayCalibrateTeacher() ? images.count : plan.split.evaluation.count })
+      teacherCount: { try mayCalibrateTeacher() ? images.count : plan.split.evaluation.count },
+      onlyCalibrates: !hasValidationSet)
   }
 
   /// Calibration needs the probabilities of the choices. An endpoint is therefore sent the prior
@@ -154,16 +156,11 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
   }
 
   let settings = inputs.settings
+  // A student that only an external engine can read has no forecast.
+  let forecast = try? TaskForecast(settings, plan.split).phases()
   run.progress.update { figures in
     figures.iterations = settings.method.iterations
-    // An active learner decides only as it goes how many iterations it takes.
-    if settings.selectsBeforeTraining { return }
-    figures.phases = settings.method.expectedPhases { iteration in
-      let probing: [RunPhase] = settings.classifier == nil ? [] : [.probing(iteration)]
-      return [.answering(iteration)] + probing + [.fineTuning(iteration), .evaluating(iteration)]
-    } between: {
-      .selecting($0)
-    }
+    figures.forecast = forecast ?? []
   }
   return PlannedTask(options, plan: plan, inputs: inputs)
 }

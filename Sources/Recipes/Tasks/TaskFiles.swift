@@ -146,11 +146,8 @@ extension Verdict {
   private static let modelCardLineStart = "Verdict: **"
 
   package var modelCardLine: String {
-    let more = moreImages.map {
-      "About \($0) more \(restsOnLabels ? "labels" : "validation images") would decide."
-    }
     let bar = target.map { String(format: "The target is %g %% \(measure).", 100 * $0) }
-    let sentences = restsOnReview ? doubts : reservations + [more].compactMap(\.self)
+    let sentences = restsOnReview ? doubts : reservations + [moreImagesSentence].compactMap(\.self)
     let all = [bar].compactMap(\.self) + reviewSentences + sentences + cautions
     return Self.modelCardLineStart + "\(outcome.rawValue)**."
       + all.map { " " + Markdown.text($0) }.joined()

@@ -54,6 +54,7 @@ struct TaskResults {
       students: comparedStudents, leaks: plan.leaks ?? [],
       gaps: [student.gap, nearNeighbors].compactMap(\.self), target: task.options.target)
     verdict.classifier = student.classifier
+    verdict.examples = try examples()
     verdict.unusedImages = split.unused
     let reviewedOpinion: SecondOpinion? = try store.value(RunStore.reviewedOpinionFact)
     verdict.setSecondOpinion(reviewedOpinion ?? student.secondOpinion)
@@ -71,6 +72,28 @@ struct TaskResults {
     verdict.teacher = teacherSpeed
     verdict.breakEvenImages = breakEvenImages(teacher: teacherSpeed, student: studentSpeed, report)
     return verdict
+  }
+
+  /// The images with the lowest digests, which is a random sample. Each answer of the teacher comes
+  /// once before any comes twice.
+  private func examples(count: Int = 6) throws -> [Verdict.Example] {
+    var all = evaluated.filter(\.isValidation).compactMap { row in
+      row.teacher.map {
+        Verdict.Example(
+          image: row.image.name, digest: row.image.digest, teacher: $0, student: row.student?.text)
+      }
+    }
+    if all.isEmpty {
+      all = try answers.teacherExamples(upTo: 1).map {
+        Verdict.Example(image: $0.image.name, digest: $0.image.digest, teacher: $0.answer)
+      }
+    }
+    var seen: [String: Int] = [:]
+    let ranked = all.sorted { $0.digest < $1.digest }.map { example in
+      seen[example.teacher, default: 0] += 1
+      return (rank: seen[example.teacher, default: 0], example: example)
+    }
+    return ranked.sorted { $0.rank < $1.rank }.prefix(count).map(\.example)
   }
 
   private func notes(on split: TaskSplit) throws -> [String] {

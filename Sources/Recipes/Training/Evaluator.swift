@@ -1,8 +1,10 @@
+import ComdCoordinatorCore
 import ComdDatasets
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
 import ComdEvaluation
+import ComdSettings
 import ComdStore
 import Logging
 
@@ -21,6 +23,8 @@ struct ValidationSet {
     (Replies, EvaluationSubject, _ iteration: Int, _ teacher: Replies) throws -> ValidationCredits
   /// How many of the first questions the teacher gets, given its replies so far; nil for all.
   var teacherCount: (() throws -> Int)?
+  /// Whether its questions serve only to measure the teacher's bias.
+  var onlyCalibrates = false
 }
 
 /// Scores students on the benchmarks and on the validation set. This is not in the paper's loop.
@@ -47,13 +51,14 @@ final class Evaluator {
       // Asking again sends nothing, unless replies have been retracted. Scores need the teacher's,
       // and the verdict may need those of any student.
       if !earlierValidations.isEmpty {
-        try await run.ask(earlierValidations, toleratesFailures: true)
+        try await run.ask(earlierValidations, as: .replacingAnswers, toleratesFailures: true)
       }
       // The teacher's first replies may show that it needs the other questions too.
       var teacherCount: Int?
       repeat {
         teacherCount = try validation?.teacherCount?()
-        try await run.ask(evaluations.map { try requests(of: $0, iteration: iteration) })
+        let lists = try evaluations.map { try requests(of: $0, iteration: iteration) }
+        try await run.ask(lists, as: stage(of: evaluations))
       } while try validation?.teacherCount?() != teacherCount
       for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
       try inputs.writeReport()
@@ -91,6 +96,15 @@ final class Evaluator {
       }
     }
     return evaluations
+  }
+
+  private func stage(of evaluations: [Evaluation]) -> Stage {
+    let roles = Set(evaluations.map(\.subject.role))
+    if roles.count > 1 { return Stage("Evaluating teacher and student", unit: "answers") }
+    let unit = inputs.settings.task == nil ? "answers" : "images"
+    if roles == [.student] { return Stage("Evaluating the student", unit: unit) }
+    let purpose = validation?.onlyCalibrates == true ? "calibration" : "validation"
+    return Stage("Asking the teacher (\(purpose))", unit: unit)
   }
 
   private func requests(of evaluation: Evaluation, iteration: Int) throws -> Requests {

@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -11,12 +12,13 @@ extension RunContext {
   /// - Parameter earlier: the requests of earlier iterations. They are only sent again if their
   ///   answers have been retracted.
   func askTeacher(_ new: Requests, after earlier: Requests) async throws {
-    try await ask(earlier, toleratesFailures: true)
+    try await ask(earlier, as: .replacingAnswers, toleratesFailures: true)
     // The user should learn of a low token limit before all answers are paid for.
     var answers = 0
     var truncated = 0
     var hasWarned = false
-    try await ask(new) { answer in
+    let unit = new.array.unit == .image ? "images" : "instructions"
+    try await ask(new, as: Stage("Asking the teacher", unit: unit)) { answer in
       answers += 1
       if answer.stop.isTruncated { truncated += 1 }
       guard !hasWarned, truncated >= 10, 10 * truncated >= answers else { return }
@@ -45,7 +47,8 @@ extension RunContext {
       try await ask(
         Requests(
           array, count: candidates.count, record: { record(candidates[$0]) },
-          request: { request(candidates[$0]) }))
+          request: { request(candidates[$0]) }),
+        as: Stage("Selecting training data", unit: "candidates"))
       // Without logprobs the student's doubt is unknown, and the candidate ranks last.
       margins = try store.results(of: array).mapValues { $0.margin ?? .infinity }
     }
@@ -63,18 +66,8 @@ extension RunContext {
   }
 }
 
-extension Method {
-  /// The phases of a run that goes through all iterations, for the estimate of its remaining time.
-  ///
-  /// - Parameters:
-  ///   - within: the phases that every iteration has.
-  ///   - between: the phase that leads from an iteration to the next.
-  func expectedPhases(within: (Int) -> [RunPhase], between: (Int) -> RunPhase) -> [RunPhase] {
-    var phases: [RunPhase] = [.pretraining, .evaluating(0)]
-    for iteration in stride(from: 1, through: iterations, by: 1) {
-      phases += within(iteration)
-      if iteration < iterations { phases.append(between(iteration)) }
-    }
-    return phases
-  }
+extension Stage {
+  /// Earlier requests are sent again, because a faulty worker has answered them.
+  static let replacingAnswers = Stage(
+    "Replacing retracted answers", unit: "answers", endsPhase: false)
 }

@@ -3,6 +3,18 @@ import Testing
 
 @testable import ComdCoordinatorCore
 
+extension PhaseHistory {
+  /// The estimate for a recipe that knows its phases, but not their work.
+  fileprivate func remaining(
+    in phase: RunPhase, left: Double?, expected: [RunPhase], at now: Double
+  ) -> Double? {
+    remaining(
+      in: phase, left: left.map(TimeLeft.measured) ?? .atLeast(0),
+      expected: expected.map { PhaseForecast($0, coreSeconds: nil) },
+      with: Capacity(cores: 1, secondsPerRequest: nil), at: now)
+  }
+}
+
 @Suite("The ETA of a run")
 struct ForecastTests {
   private static func phases(_ kinds: [String], in iteration: Int) -> [RunPhase] {
@@ -26,7 +38,29 @@ struct ForecastTests {
     return (history, now)
   }
 
-  @Test("is unknown until each remaining kind of phase has run once")
+  @Test("follows from the recipe's forecast in the first iteration, once the teacher has answered")
+  func forecast() {
+    let phases = Self.phases(["probing", "answering", "tuning"], in: 1)
+    let work = [
+      PhaseForecast(phases[0], coreSeconds: 200), PhaseForecast(phases[1], requests: 30),
+      PhaseForecast(phases[2], coreSeconds: 400),
+    ]
+    func remaining(_ left: PhaseHistory.TimeLeft, cores: Int = 4, perRequest: Double? = 2)
+      -> Double?
+    {
+      PhaseHistory(phases: [("probing 1", 0)]).remaining(
+        in: phases[0], left: left, expected: work,
+        with: .init(cores: cores, secondsPerRequest: perRequest), at: 10)
+    }
+    // The later phases take 60 and 100 seconds, and 40 are left of this one's forecast.
+    #expect(remaining(.measured(5)) == 165)
+    #expect(remaining(.atLeast(5)) == 200)
+    #expect(remaining(.atLeast(70)) == 230)
+    #expect(remaining(.measured(5), perRequest: nil) == nil)
+    #expect(remaining(.measured(5), cores: 0) == nil)
+  }
+
+  @Test("without a forecast, is unknown until each remaining kind of phase has run once")
   func unknown() {
     let phase = RunPhase("tuning", iteration: 1)
     let (history, now) = history(until: phase)

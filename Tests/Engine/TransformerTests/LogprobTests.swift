@@ -67,7 +67,7 @@ struct LogprobTests {
     #expect(answers[0].probabilities.sorted() == [0, 0, 0, 1])
     #expect(answers[0].choiceLogprobs == answers[1].choiceLogprobs)
     for answer in answers[1...] {
-      #expect(answer.choiceLogprobs == answer.probabilities.map { log($0) })
+      #expect(answer.choiceLogprobs == answer.probabilities.map(PortableMath.log))
     }
   }
 }

@@ -171,7 +171,7 @@ struct Outcome: Equatable {
     savedIteration = report.student?.iteration
   }
 
-  private static let lead = "the run is over: "
+  private static let lead = "training has ended: "
 
   var cachePool: [Instruction] { tuningPools.flatMap(\.self) }
 

@@ -5,26 +5,18 @@ import ComdExecutors
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run",
-    abstract: "Run distillation on this machine, with a coordinator and local workers.",
+    abstract: "Train a student on this machine, and measure how well it agrees with the teacher.",
     discussion: """
-      The coordinator and workers communicate over authenticated TCP, as in a cluster. To resume \
-      an interrupted run, rerun the same command with the same folder. To add a worker mid-run, \
-      use the spare access file in keys/workers of the run's folder.
+      With --prompt, the student learns one task, and the run ends with a verdict on whether it \
+      can replace the teacher. If the answers are classes, the student is a classifier: a vision \
+      encoder with linear heads. Otherwise it is a small vision-language model. See docs/tasks.md.
 
-      Without a config file, pass --teacher and --images. With --prompt, the student learns that \
-      one task, and the run ends with a verdict on whether it can replace the teacher. Without it, \
-      the student learns to answer any question about such images, and the verdict shows its \
-      agreement with the teacher by skill. The teacher writes the questions; --instructions gives \
-      it examples.
+      Without --prompt, the student learns to answer any question about your kind of images. The \
+      teacher writes the questions, and --instructions gives it examples. See docs/open-ended.md.
 
-      For choices, and for JSON whose fields are classes, the student is a classifier: a vision \
-      encoder with a linear head for each field. With --results-from and without --teacher, a task \
-      keeps the options, answers and features of that run, so another student takes no requests.
-
-      With --selection margin, the teacher answers the items on which the student is least sure. \
-      It needs several --iterations, and more data than --max-teacher-requests covers. A \
-      classifier does that by default, from 1,000 requests and four times as many images on; for \
-      a vision-language model, no gain has been shown. See docs/results.md.
+      Check the teacher's answers with --preview first. To resume an interrupted run, rerun the \
+      same command. To train another student on a task's answers, without new requests, pass \
+      --results-from and no --teacher.
 
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
@@ -36,9 +28,10 @@ struct RunCommand: AsyncParsableCommand {
           --instructions examples.jsonl
       """)
 
-  @Option(help: "The run's config file.", completion: .file())
+  @Option(
+    help: "A config file, which replaces the options of all sections above.", completion: .file())
   var config: String?
-  @OptionGroup(title: "Without a config file") var inPlaceOfSettings: SettingsFromOptions
+  @OptionGroup var inPlaceOfSettings: SettingsFromOptions
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
@@ -67,8 +60,8 @@ struct RunCommand: AsyncParsableCommand {
     }
     if config != nil, options != RunOptions(teacher: Teacher(""), images: "") {
       throw ValidationError(
-        "--config cannot be combined with --teacher, --images, --iterations or the other options "
-          + "under \"without a config file\" in --help: set them in that file.")
+        "--config cannot be combined with --teacher, --images, --iterations or any other option "
+          + "that describes the run: set it in the config file.")
     }
     let logFile = LogFile()
     let run = try Run(

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Comd
+import ComdDistillation
 import ComdExecutors
 import Foundation
 import Logging
@@ -9,15 +10,17 @@ import ComdTasks
 struct Label: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Label every image of a folder, at a certified agreement and with few requests.",
+    usage: "comd label --teacher <teacher> --images <images> --prompt <prompt>\n"
+      + "  --out <path> [<options>]",
     discussion: """
-      A student learns the task from a few hundred answers of the teacher, about images that it \
-      chooses. It then answers the whole folder. The teacher replaces the answers that are most \
+      A student learns the task from the teacher's answers for a few hundred images, and then \
+      labels the whole folder. The teacher replaces the answers that are most \
       likely wrong, and checks a random sample, until the agreement holds at 90 % confidence. \
       Every answer of the teacher is part of the output.
 
       Rerun the same command after an interruption, after adding images, or with a higher limit or \
-      target: stored answers are reused. At a limit, the file is complete all the same, and the \
-      summary says which agreement is certified. See docs/labeling.md.
+      target: stored answers are reused. If the budget runs out, the student labels the \
+      remaining images, and the summary says which agreement is certified. See docs/labeling.md.
 
       To add a class later, pass it in --choices, with a new --dir and --results-from the earlier \
       run. The student is trained on the earlier answers where the new class is implausible.
@@ -32,71 +35,65 @@ struct Label: AsyncParsableCommand {
         comd label … --out a.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
       """)
 
-  @OptionGroup(title: "The task, as for `comd run`") var task: SettingsFromOptions
-  @Option(help: ArgumentHelp("The file or the folder to write.", valueName: "path"))
-  var out: String
-  @OptionGroup var output: FormatOption
-  @Option(
-    help: ArgumentHelp(
-      "The fraction of the images on which the teacher has to agree.", valueName: "fraction"))
-  var agreement = Verdict.fallbackAgreement
-  // A class may begin with a minus sign.
-  @Option(
-    parsing: .unconditionalSingleValue,
-    help: ArgumentHelp(
-      "The fraction of a rare class that has to be found. May be repeated.",
-      valueName: "class=fraction"))
-  var recall: [String] = []
+  @OptionGroup(title: "Teacher and task") var task: InputOptions
+  @OptionGroup(title: "Output and certificate") var goal: LabelingGoal
+  @OptionGroup(title: "Teacher at an endpoint") var endpoint: EndpointOptions
+  @OptionGroup(title: "Student") var training: StudentOptions
+  @OptionGroup(title: "Images and answers") var answering: AnsweringOptions
   @Option(
     name: .customLong("dir"),
     help: ArgumentHelp(
       "The run's folder (default: beside --out, ending in .run).", valueName: "run"),
     completion: .directory)
   var folder: String?
-  @Option(help: "Number of worker processes for training (default: as for comd run).")
+  @Option(help: "Number of worker processes for training (default: by cores and memory).")
   var workers: Int?
   @Option(
     help: ArgumentHelp(
       "Predict the folder on a cluster, as `comd predict` does.", valueName: "config"),
     completion: .file())
   var cluster: String?
+  @Option(
+    help: ArgumentHelp(
+      "How many images are kept out of training, to get a verdict on the student as well. By "
+        + "default, a classifier has no validation set.", valueName: "count"))
+  var validationSize: Int?
+  @Option(
+    help: ArgumentHelp(
+      "The maximum number of active learning iterations. By default, a classifier continues as "
+        + "long as that saves requests.", valueName: "count"))
+  var iterations: Int?
+  @Option(
+    help: ArgumentHelp(
+      "How iterations choose images: at random, or where the student is least sure (default for a "
+        + "classifier: margin).", valueName: "rule"))
+  var selection: SelectionRule?
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
   @OptionGroup var verbosity: Verbosity
-
-  private var recallTargets: [String: Double] {
-    get throws {
-      try recall.reduce(into: [:]) { targets, text in
-        guard let parts = text.wholeMatch(of: /(.+)=([0-9.]+)/), let target = Double(parts.2),
-          TaskSettings.agreementRange.contains(target)
-        else { throw ValidationError("--recall takes a class and a fraction, such as glass=0.9.") }
-        targets[String(parts.1)] = target
-      }
-    }
-  }
 
   func validate() throws {
     guard task.teacher != nil, task.images != nil, task.asked.prompt != nil else {
       throw ValidationError("Pass --teacher, --images and --prompt.")
     }
-    guard TaskSettings.agreementRange.contains(agreement) else {
-      throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
-    }
-    guard task.target == nil else {
-      throw ValidationError("--target is for the verdict of `comd run`; here, pass --agreement.")
-    }
-    _ = try recallTargets
+    try requirePlan(
+      requests: goal.maxTeacherRequests, iterations: iterations, validationSize: validationSize)
     try require("--workers", workers, in: 1...256)
     try requireFile("--cluster", cluster)
   }
 
   func run() async throws {
     let logFile = LogFile()
-    let options = task.options
+    var options = task.options(endpoint, training, answering)
+    options.maxTeacherRequests = goal.maxTeacherRequests
+    options.validationSize = validationSize
+    options.iterations = iterations
+    options.selection = selection
+    let out = goal.out
     let labeling = try Labeling(
-      options, targets: CertificateTargets(agreement: agreement, recall: recallTargets),
+      options, targets: CertificateTargets(agreement: goal.agreement, recall: goal.recallTargets),
       folder: Labeling.runFolder(named: folder, images: options.images, out: out),
-      resultsFrom: others.resultsFrom, out: out, format: output.format,
+      resultsFrom: others.resultsFrom, out: out, format: goal.output.format,
       verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
     let workers = workers ?? labeling.run.defaultWorkers
@@ -114,5 +111,46 @@ struct Label: AsyncParsableCommand {
       log("comd: the target is not reached", .warning)
     }
     try facts.show(summary, or: summary.text(out: out))
+  }
+}
+
+/// What `comd label` writes, what it has to certify, and what that may take.
+struct LabelingGoal: ParsableArguments {
+  @Option(help: ArgumentHelp("The file or the folder to write.", valueName: "path"))
+  var out: String
+  @OptionGroup var output: FormatOption
+  @Option(
+    help: ArgumentHelp(
+      "The fraction of the images on which the teacher has to agree.", valueName: "fraction"))
+  var agreement = Verdict.fallbackAgreement
+  // A class may begin with a minus sign.
+  @Option(
+    parsing: .unconditionalSingleValue,
+    help: ArgumentHelp(
+      "The fraction of a rare class that has to be found. May be repeated.",
+      valueName: "class=fraction"))
+  var recall: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "The request limit, over all reruns and including retries (default: no limit).",
+      valueName: "count"))
+  var maxTeacherRequests: Int?
+
+  var recallTargets: [String: Double] {
+    get throws {
+      try recall.reduce(into: [:]) { targets, text in
+        guard let parts = text.wholeMatch(of: /(.+)=([0-9.]+)/), let target = Double(parts.2),
+          TaskSettings.agreementRange.contains(target)
+        else { throw ValidationError("--recall takes a class and a fraction, such as glass=0.9.") }
+        targets[String(parts.1)] = target
+      }
+    }
+  }
+
+  func validate() throws {
+    guard TaskSettings.agreementRange.contains(agreement) else {
+      throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
+    }
+    _ = try recallTargets
   }
 }

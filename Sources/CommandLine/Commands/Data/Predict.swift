@@ -40,6 +40,7 @@ struct Predict: AsyncParsableCommand {
   var out: String?
   @OptionGroup var output: FormatOption
   @OptionGroup(title: "The task, unless the model has its own") var asked: TaskOptions
+  @OptionGroup(title: "Images and answers") var answering: AnsweringOptions
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @Option(help: "Use this many worker processes on this machine, instead of this process.")
   var workers: Int?
@@ -86,11 +87,11 @@ struct Predict: AsyncParsableCommand {
     var request = PredictionPlan.Request()
     request.task = try ImageTask(
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
-      maxTokens: asked.maxTokens)
-    request.maxTokens = asked.maxTokens
-    request.calibrates = asked.calibration
+      maxTokens: answering.maxTokens)
+    request.maxTokens = answering.maxTokens
+    request.calibrates = answering.calibration
     request.maxRequests = teacher.maxTeacherRequests
-    request.imageOptions = asked.imageOptions
+    request.imageOptions = answering.imageOptions
     request.files = (inputs, destination.predictions)
     var fallback = try teacher.make(keepingIn: teacherAnswersFile(beside: destination.predictions))
     fallback?.stopsOnFailure = true

@@ -13,13 +13,13 @@ struct ReviewCommand: AsyncParsableCommand {
       The page shows one image at a time, with both answers but not whose they are. The images are \
       a random sample of those that the student was not trained on, so a few dozen decisions show \
       which model is better, and you may stop at any time. Each decision is saved at once. The \
-      run's verdict follows, and the decisions are labels for the next student. Stop with Ctrl-C.
+      decisions update the run's verdict, and can be labels for the next student. Stop with Ctrl-C.
 
       The sample begins with the validation set. With --teacher, more images are drawn as needed, \
       while the page is open. They count toward the run's budget.
 
       If the teacher often disagrees with the class names, up to 30 of those images come first. \
-      They decide whom the next student follows.
+      They show whether the next student should follow the teacher or the class names.
 
       Example:
         comd review runs/first
@@ -33,7 +33,7 @@ struct ReviewCommand: AsyncParsableCommand {
   var teacher: String?
   @Option(
     help: ArgumentHelp(
-      "The most further images, over all reruns (default: what is left of the run's request "
+      "The limit on new images, over all reruns (default: what is left of the run's request "
         + "limit, up to 500).", valueName: "count"))
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions

@@ -37,7 +37,7 @@ struct Export: ParsableCommand {
   var model: String?
   @Option(help: "The fine-tuning iteration, or 0 for projector pretraining (default: the latest).")
   var iteration: Int?
-  @Option(help: "The dtype of the saved weights.")
+  @Option(help: "With --dir: the dtype of the saved weights.")
   var precision = StoredAs.f32
   @Flag(help: "Write a PEFT adapter instead of merged weights.")
   var peft = false
@@ -69,6 +69,9 @@ struct Export: ParsableCommand {
     }
     guard model == nil, iteration == nil, !peft, precision == .f32 else {
       throw ValidationError("--model, --iteration, --peft and --precision do not apply to ONNX.")
+    }
+    guard out.hasSuffix(".onnx") else {
+      throw ValidationError("A student's folder is exported to ONNX: end --out in .onnx.")
     }
     try validating { try requireNew("--out", file: out) }
   }

@@ -71,9 +71,10 @@ function ending(status, history) {
 const rate = perSecond => perSecond < 1 ? `${decimal(perSecond * 60, 1)} jobs/min`
   : `${decimal(perSecond, 1)} jobs/s`
 
-function progress({ training, jobs }) {
-  return training ? [training.steps, training.steps_total, "step"]
-    : [jobs.done, jobs.done + jobs.waiting + jobs.leased, "job"]
+function progress({ training, stage, jobs }) {
+  if (training) return [training.steps, training.steps_total, "step"]
+  if (stage) return [stage.done, stage.total, stage.unit.replace(/s$/, "")]
+  return [jobs.done, jobs.done + jobs.waiting + jobs.leased, "job"]
 }
 
 const troubles = status => status.troubles?.length > 0 && h("div.notice.bad",

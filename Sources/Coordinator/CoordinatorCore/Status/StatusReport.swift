@@ -61,13 +61,15 @@ public struct StatusReport: Codable, Sendable {
 
   public var run: String
   public var phase: String
+  /// What the recipe is doing within the phase; nil if it has not said.
+  public var stage: Stage?
   public var iterations = 0
   public var paused = false
   public var jobs = Jobs()
   public var jobsPerSecond: Double?
   /// Until the end of the phase, at the current rate.
   public var etaSeconds: Double?
-  /// Until the end of the whole run, judging by earlier iterations; nil during the first one.
+  /// Until the end of the whole run, as `PhaseHistory` estimates it.
   public var runEtaSeconds: Double?
   /// The elapsed fraction of the run's time, from 0 to 1.
   public var runProgress: Double?
@@ -97,39 +99,6 @@ extension StatusReport {
   public init(run: String, isFinished: Bool, why: String) {
     let phase = isFinished ? RunPhase.finished.name : "stopped"
     self.init(run: run, phase: phase, runProgress: isFinished ? 1 : nil, waitingFor: why)
-  }
-
-  /// What a progress bar shows of a run.
-  public struct Progress: Hashable, Sendable {
-    public var title: String
-    /// `steps` or `jobs`.
-    public var unit: String
-    public var done: Int
-    public var total: Int
-    public var secondsLeft: Double?
-  }
-
-  /// Of the phase. If training may stop early, it is that of the epoch: their number is not known,
-  /// and the first, which computes the images' features, says little about the others' time.
-  public var progress: Progress {
-    let title = phaseTitle(phase)
-    guard let training, training.steps < training.stepsTotal || jobs.waiting + jobs.leased == 0
-    else {
-      return Progress(
-        title: title, unit: "jobs", done: jobs.done, total: jobs.done + jobs.waiting + jobs.leased,
-        secondsLeft: etaSeconds)
-    }
-    let steps = training.steps
-    let total = training.stepsTotal
-    guard let size = training.epochSteps, size > 0 else {
-      return Progress(
-        title: title, unit: "steps", done: steps, total: total, secondsLeft: etaSeconds)
-    }
-    let epoch = max(0, min(steps, total - 1)) / size
-    let done = steps - epoch * size
-    return Progress(
-      title: "\(title), epoch \(epoch + 1)", unit: "steps", done: done, total: size,
-      secondsLeft: etaSeconds.map { $0 * Double(size - done) / Double(max(1, total - steps)) })
   }
 }
 

@@ -1,6 +1,5 @@
 package import ComdCoordinatorCore
 package import ComdDomain
-import ComdLocks
 
 /// What computes for a recipe: the coordinator with its workers, or in tests a few lines in memory.
 ///
@@ -35,28 +34,4 @@ package enum RecipeMessage: Sendable {
   case warning(String)
   /// A value that is plotted after the steps of this iteration's training run.
   case metric(tag: String, value: Double, iteration: Int)
-}
-
-/// What the status displays about a recipe's progress, besides its phase and its jobs.
-package final class RecipeProgress: Sendable {
-  package struct Figures: Sendable {
-    /// The phases that the recipe expects to go through, from which the remaining time is
-    /// estimated.
-    package var phases: [RunPhase] = []
-    package var iterations = 0
-    package var tuningPool = 0
-    package var cachePool = 0
-    package var judged = 0
-    package var difficult = 0
-  }
-
-  private let state = Mutex(Figures())
-
-  package init() {}
-
-  package var figures: Figures { state.withLock { $0 } }
-
-  package func update(_ change: (inout Figures) -> Void) {
-    state.withLock { change(&$0) }
-  }
 }

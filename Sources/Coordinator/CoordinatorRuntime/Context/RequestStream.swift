@@ -30,8 +30,16 @@ package final class RequestStream {
   private var unanswered: [String: Int] = [:]
   /// Nil until the cluster has been asked for it.
   private var window: Int?
+  private let stage: Stage
+  private let start = ContinuousClock.now
+  /// For each index, how many requests from `add` have no reply yet.
+  private var followUps: [Int: Int] = [:]
+  /// Requests run concurrently, so the first replies show the latency and not the throughput.
+  private static let repliesForThroughput = 16
 
-  init(_ lists: [Requests], in context: RunContext, toleratesFailures: Bool) {
+  /// - Parameter stage: its total also counts the requests that ended before a restart.
+  init(_ lists: [Requests], as stage: Stage, in context: RunContext, toleratesFailures: Bool) {
+    self.stage = stage
     self.lists = lists
     self.context = context
     self.toleratesFailures = toleratesFailures
@@ -41,9 +49,11 @@ package final class RequestStream {
     }
   }
 
-  /// Adds a request, whose reply `next` will return like the others.
+  /// Adds a request, whose reply `next` will return like the others. The progress bar counts it as
+  /// a part of the list's request with the same index.
   package func add(_ label: JobLabel, _ request: GenerationRequest) {
     added.append(LabeledRequest(label, request))
+    followUps[label.index, default: 0] += 1
   }
 
   /// Returns another reply; nil when every request has had its own.
@@ -52,6 +62,7 @@ package final class RequestStream {
   package func next() async throws -> Reply? {
     do {
       while replies.isEmpty {
+        showProgress()
         try Task.checkCancellation()
         try await submit()
         if !replies.isEmpty { break }
@@ -67,8 +78,24 @@ package final class RequestStream {
     let reply = replies.removeFirst()
     if let count = unanswered[reply.label.array.name] {
       unanswered[reply.label.array.name] = count > 1 ? count - 1 : nil
+    } else if let count = followUps[reply.label.index] {
+      followUps[reply.label.index] = count > 1 ? count - 1 : nil
     }
     return reply
+  }
+
+  private func showProgress() {
+    let asked = lists.map(\.positions.count).reduce(0, +)
+    if asked == 0 { return }
+    let open = min(asked, unanswered.values.reduce(0, +) + followUps.count)
+    let answered = asked - open
+    let asksStudent = lists.contains { !$0.isEmpty && $0.array.role == .student }
+    context.progress.update { figures in
+      figures.stage = stage
+      figures.stage?.done = stage.total - open
+      if asksStudent || answered < Self.repliesForThroughput { return }
+      figures.secondsPerRequest = (.now - start) / .seconds(answered)
+    }
   }
 
   private var unsentCount: Int { unsent.reduce(0) { $0 + $1.count } }

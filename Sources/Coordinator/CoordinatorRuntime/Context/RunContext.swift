@@ -74,6 +74,7 @@ package final class RunContext {
   ///
   /// - Parameter keepsJobs: false if the phase's inputs have changed since it was interrupted.
   package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
+    progress.update { $0.stage = nil }
     try await cluster.enter(phase, keepsJobs: keepsJobs)
   }
 
@@ -91,16 +92,20 @@ package final class RunContext {
   /// `store.results(of:)` has the results by index; a request that was quarantined has none.
   ///
   /// - Parameters:
+  ///   - stage: the title and the unit of the progress bar.
   ///   - toleratesFailures: whether any number of the requests may be quarantined.
   ///   - followedBy: how many further requests the phase is expected to send.
   ///   - onResult: called with each result that was not there before, in any order.
   /// - Throws: `RunFailure` if too many requests are quarantined, or all of them.
   package func ask(
-    _ lists: [Requests], toleratesFailures: Bool = false, followedBy dependent: Int = 0,
+    _ lists: [Requests], as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
+    followedBy dependent: Int = 0,
     onResult: (GenerationResult) async -> Void = { _ in }
   ) async throws {
+    var stage = stage
+    stage.total = lists.map(\.positions.count).reduce(0, +)
     let stream = RequestStream(
-      try lists.map(withoutEnded), in: self, toleratesFailures: toleratesFailures)
+      try lists.map(withoutEnded), as: stage, in: self, toleratesFailures: toleratesFailures)
     stream.dependent = dependent
     while let reply = try await stream.next() {
       if let result = reply.result { await onResult(result) }
@@ -109,17 +114,21 @@ package final class RunContext {
   }
 
   package func ask(
-    _ list: Requests, toleratesFailures: Bool = false, followedBy dependent: Int = 0,
+    _ list: Requests, as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
+    followedBy dependent: Int = 0,
     onResult: (GenerationResult) async -> Void = { _ in }
   ) async throws {
     try await ask(
-      [list], toleratesFailures: toleratesFailures, followedBy: dependent, onResult: onResult)
+      [list], as: stage, toleratesFailures: toleratesFailures, followedBy: dependent,
+      onResult: onResult)
   }
 
   /// Returns the replies to these requests as they arrive, so that a recipe can add requests that
   /// depend on them while the others are still running. Stored replies are returned, too.
-  package func stream(_ list: Requests) -> RequestStream {
-    RequestStream([list], in: self, toleratesFailures: false)
+  package func stream(_ list: Requests, as stage: Stage = Stage("Answering")) -> RequestStream {
+    var stage = stage
+    stage.total = list.positions.count
+    return RequestStream([list], as: stage, in: self, toleratesFailures: false)
   }
 
   /// How the jobs of the current phase have ended, with the records that `lists` name for them.
@@ -165,6 +174,9 @@ package final class RunContext {
     let begun = try store.trainings().first { $0.plan.training == id && !$0.isVoid }
     let plan = try begun?.plan ?? makePlan()
     precondition(plan.training == id, "the plan is that of \(id)")
+    if plan.stepsTotal > 0 {
+      progress.begin(Stage(id == .pretraining ? "Pretraining" : "Fine-tuning", unit: "steps"))
+    }
     return try await cluster.train(plan).model
   }
 }

@@ -107,7 +107,8 @@ extension TaskPlanner {
     if task.labels.isEmpty { return }
     let trainingLabels = split.training.count { $0.label != nil }
     let humanLabels = split.evaluation.count { $0.label?.isHuman == true }
-    log.notice("\(trainingLabels) labels take the teacher's place, \(humanLabels) measure accuracy")
+    log.notice(
+      "\(trainingLabels) labels are used for training, and \(humanLabels) to measure accuracy")
   }
 
   private func logLaterIterations(of split: TaskSplit) {
@@ -116,7 +117,9 @@ extension TaskPlanner {
       log.notice("there are no images to select from, so the run has only one iteration")
     }
     if split.unused > later {
-      log.notice("\(split.unused - later) more images are not used: see --max-teacher-requests")
+      log.notice(
+        "\(split.unused - later) more images are not used; raise --max-teacher-requests to use them"
+      )
     }
   }
 

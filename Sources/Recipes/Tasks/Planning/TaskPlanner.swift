@@ -101,7 +101,8 @@ final class TaskPlanner {
     if allowance.priorRequests > 0 {
       let condition = settings.endpoints[.teacher] == nil ? "" : ", if it gives logprobs"
       log.notice(
-        "\(allowance.priorRequests) requests measure the teacher's bias among choices\(condition)")
+        "\(allowance.priorRequests) requests check if the teacher favors a choice\(condition)"
+      )
     }
     // `comd label` answers the excluded images, too.
     skipped = try folder.reportUnusedFiles(excluded: settings.isLabeling ? [] : drawn.excluded)

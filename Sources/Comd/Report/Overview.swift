@@ -1,0 +1,86 @@
+import ComdDomain
+import ComdTasks
+
+/// The first screen of a report page: the outcome, a plot and example images.
+struct Overview {
+  /// More bars than this would push the plot off the first screen.
+  static let rowsMax = 11
+
+  var headline: String
+  var findings: [String]
+  /// The next two are HTML.
+  var chart: String
+  var examples: String
+
+  var html: String {
+    """
+    <p class="outcome">\(escaped(headline))</p>
+    <p class="summary">\(withCode(findings.joined(separator: " ")))</p>
+    <section class="charts">\(chart)\(examples)</section>
+    """
+  }
+
+  /// - Parameter cards: results of `imageCard`.
+  static func gallery(_ title: String, _ cards: [String]) -> String {
+    if cards.isEmpty { return "" }
+    return """
+      <figure><figcaption>\(escaped(title))</figcaption>
+      <div class="cards gallery">\(cards.joined(separator: "\n"))</div></figure>
+      """
+  }
+}
+
+extension Verdict {
+  /// - Parameter labeling: the result of `comd label`, which is then the outcome of the run.
+  func overview(labeling: LabelSummary?, image: (Digest) -> [UInt8]?) -> Overview {
+    let cards = (examples ?? []).prefix(6).map { example in
+      let answers = [
+        ("teacher", Optional(shortened(example.teacher))),
+        ("student", example.student.map(shortened)),
+      ]
+      return imageCard(image(example.digest), name: example.image, answers)
+    }
+    let gallery = Overview.gallery(
+      "Examples from the \(hasValidationSet ? "validation" : "training") set", cards)
+    guard let labeling else {
+      return Overview(
+        headline: headline, findings: reasons, chart: agreementChart, examples: gallery)
+    }
+    return Overview(
+      headline: labeling.headline, findings: labeling.findings(out: "The output"),
+      chart: labeling.classChart, examples: gallery)
+  }
+
+  /// The total, and the classes or fields with the lowest agreement.
+  private var agreementChart: String {
+    guard agreement.student.total > 0 else { return "" }
+    let parts = (classes + fields).filter { $0.student.total > 0 }
+    let lowestFirst = parts.sorted { $0.student.value < $1.student.value }
+    let rows = ([agreement] + lowestFirst).prefix(Overview.rowsMax).map { part in
+      ChartRow(
+        name: part.name, value: part.student.value, interval: part.student.interval,
+        label: percent(part.student.value))
+    }
+    let decides = !restsOnLabels && !restsOnReview && !followsNames
+    return rowChart(
+      "\(capitalized(measure)), lowest first, with 95 % intervals", rows,
+      target: decides ? agreementMin : nil)
+  }
+}
+
+extension LabelSummary {
+  fileprivate var headline: String {
+    isCertified
+      ? "The folder is labeled, and the labels reach the target."
+      : "The folder is labeled, but the target is not certified."
+  }
+
+  fileprivate var classChart: String {
+    let shown = classesByFrequency.prefix(Overview.rowsMax)
+    let most = Double(max(1, shown.first?.value.images ?? 0))
+    let rows = shown.map { name, counts in
+      ChartRow(name: name, value: Double(counts.images) / most, label: grouped(counts.images))
+    }
+    return rowChart("Images by answer, the most frequent first", rows)
+  }
+}
