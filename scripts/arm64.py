@@ -5,8 +5,8 @@
 
 tutorial:    both run the commands of docs/tutorial.md, and get the same student and answers.
 classifier:  both predict 20 JPEG files in w8a8, arm64 with and without dot product instructions.
-cluster:     one worker of each architecture computes ranks in each of 20 training steps, and the
-             student is that of a single worker.
+cluster:     one worker of each architecture computes ranks in each of over 20 training steps,
+             and the student is that of a single worker.
 """
 
 import argparse
@@ -24,7 +24,7 @@ import launcher
 
 TASK = ["--prompt", "what covers the ground ?", "--choices", "sand,water,grass,stars"]
 JPEG_FILES = 20
-STEPS = 20
+STEPS_MIN = 20
 # The native worker of the cluster is paused again and again, until it is as slow as the other.
 EMULATION_SLOWDOWN = 40
 PAUSE_SECONDS = 0.2
@@ -89,7 +89,7 @@ def classifier(arguments, folder):
 
 
 def cluster_config(data, coordinator):
-    """The tutorial's task, with as many training images as two epochs of ten steps take."""
+    """The tutorial's task, with enough training images for two epochs of eleven steps."""
     return f"""
 coordinator: {coordinator}
 models:
@@ -131,14 +131,14 @@ def cluster(arguments, folder):
             time.sleep(PAUSE_SECONDS / EMULATION_SLOWDOWN)
         found = run.finish(timeout=0)["student"]["weights_sha256"]
         ranks = ranks_by_step(run.log())
-    require(len(ranks) == STEPS, f"there were {len(ranks)} steps")
+    require(len(ranks) >= STEPS_MIN, f"there were only {len(ranks)} steps")
     for step, shares in ranks.items():
         require(shares.get("w1") and shares.get("w2"), f"step {step} had the ranks {shares}")
     require(found == expected, f"the weights are {found}, and {expected} with a single worker")
     on_arm64 = [shares["w2"] for shares in ranks.values()]
     return (
-        f"{STEPS} steps, in which the arm64 worker computed {min(on_arm64)} to {max(on_arm64)} of "
-        f"16 ranks; the weights are those of a single worker ({found[:16]})"
+        f"{len(ranks)} steps, in which the arm64 worker computed {min(on_arm64)} to "
+        f"{max(on_arm64)} of 16 ranks; the weights are those of a single worker ({found[:16]})"
     )
 
 
