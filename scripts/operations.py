@@ -232,7 +232,7 @@ def preempted(site):
     worker.send_signal(signal.SIGTERM)
     if worker.wait(30) != 130:
         raise SystemExit(f"operations: the worker exited with {worker.returncode}, not 130")
-    site.wait_for_log("coordinator", "left: said goodbye")
+    site.wait_for_log("coordinator", "left: exited normally")
     if "was aborted" in site.log("coordinator"):
         raise SystemExit("operations: a step was lost")
     return coordinator

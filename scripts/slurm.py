@@ -148,7 +148,7 @@ def disturbed(folder, comd, settings, run):
     submit("--partition=urgent", f"--nodelist={node}", "--exclusive", "--wrap=sleep 1")
     wait("w3's end", lambda: logged("w3#.* left: "))
     tell("w3 has left: an urgent job takes its node")
-    in_order = not logged("w[23]#.* left: (?!said goodbye)")
+    in_order = not logged("w[23]#.* left: (?!exited normally)")
     tell(f"both handed over their training state: {'yes' if in_order else 'NO'}")
     near_time_limit(coordinator)
     wait("the coordinator's end", lambda: job(coordinator)["JobState"] == "PENDING")

@@ -10,11 +10,14 @@ package struct RootCommand: AsyncParsableCommand {
     commandName: "comd",
     abstract: "Distill a large vision-language model (VLM) into a small, fast one for your task.",
     discussion: """
+      The large model is the teacher, and the small model that learns from its answers is the \
+      student.
+
       Train a student for one task, and learn whether you can trust it:
         comd run --teacher URL --images photos --prompt "Material?" \\
           --choices glass,paper
 
-      Label a folder at a certified agreement with the teacher, for few requests:
+      Label a folder with few requests, and certify the agreement with the teacher:
         comd label --teacher URL --images photos --prompt "Material?" \\
           --choices glass,paper --out labels.jsonl
 

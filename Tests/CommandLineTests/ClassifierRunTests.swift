@@ -149,7 +149,7 @@ struct ClassifierRunTests {
     let first = trial.folder.path("first")
     for flag in ["--preview", "--seed=1"] {
       let run = try await trial.run("first", "--choices", Self.choices, "--student", encoder, flag)
-      #expect(run.output.contains("class names (zero-shot) disagree"))
+      #expect(run.output.contains("only the class names, disagrees"))
     }
 
     let session = try ReviewSession(run: first, .silent)

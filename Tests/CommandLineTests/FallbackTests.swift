@@ -116,7 +116,7 @@ struct FallbackTests {
     let (lines, log) = try await predict("away.jsonl", "--fallback", "http://127.0.0.1:1/v1")
     #expect(lines.count == 40 && lines.allSatisfy { $0["fallback"] as? String == "unavailable" })
     #expect(lines.allSatisfy { $0["source"] as? String == "student" })
-    #expect(log.components(separatedBy: "the teacher is away").count == 2)
+    #expect(log.components(separatedBy: "the teacher is unreachable").count == 2)
   }
 
   @Test("starts while the teacher's server is loading, and then asks for the model that it lists")

@@ -59,8 +59,8 @@ struct GuideTests {
   func ownData() async throws {
     defer { cluster.remove() }
     try writeSettings()
-    // `HubTests` covers the first block's command, which needs the Hub and an endpoint.
-    let lines = try #require(try blocks(of: "docs/open-ended.md").dropFirst().first)
+    // The earlier blocks need the Hub and an endpoint; `HubTests` covers the run that they start.
+    let lines = try #require(try blocks(of: "docs/open-ended.md").last)
     #expect(lines.count >= 4)
     for line in lines { try await run(line) }
     #expect(FileManager.default.fileExists(atPath: cluster.folder + "/runs/mine/student"))

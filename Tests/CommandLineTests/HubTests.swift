@@ -215,7 +215,8 @@ struct HubTests {
     }
     let announced = await first.said().joined()
     #expect(await first.end().status == -SIGKILL)
-    #expect([" GB ", " GiB ", " hours"].allSatisfy { announced.contains($0) }, "\(announced)")
+    #expect(
+      [" GB ", " GiB ", " takes roughly "].allSatisfy { announced.contains($0) }, "\(announced)")
     let second = try start()
     let said = await second.said()
     #expect(await second.end().status == 0, "\(said)")

@@ -48,8 +48,8 @@ struct InstructionVerdictTextTests {
     let asked = questions(8, "color", learned: true) + questions(2, "color", learned: false)
     let text = resultText(try report(asked))
     #expect(text.contains("is 80.0 % (95 % interval 44 to 97), against 20.0 % before"))
-    #expect(text.contains(/1 \(saved\) +1,500 +80 % \(44 to 97\)/), "\(text)")
-    #expect(text.contains("10 validation questions about 10 images"))
+    #expect(text.contains(/1 \(the saved student\) +1,500 +80 % \(44 to 97\)/), "\(text)")
+    #expect(text.contains("10 questions about 10 held-out images"))
   }
 
   @Test("names a skill as worse only if its interval excludes 0")

@@ -76,7 +76,7 @@ struct LabelTests {
       #expect(firstScreen.contains(part))
     }
 
-    for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
+    for moment in ["durable: phase probing 2", "answered 1000 images"] {
       try await trial.label(
         "b.jsonl", "--agreement", "0.9", status: -SIGKILL,
         reaction: Reaction(texts: [moment]) { kill($0, SIGKILL) })
@@ -99,7 +99,9 @@ struct LabelTests {
     let first = try await trial.label("a.jsonl", "--validation-size", "200")
     #expect(first.log.contains("60 images for training, 200 for validation"))
     let next = try await trial.label("b.jsonl", "--results-from", trial.folder.path("a.run"))
-    let requests = next.log.firstMatch(of: /gets (\d+) requests at first/).flatMap { Int($0.1) }
+    let requests = next.log.firstMatch(of: /takes up to (\d+) teacher requests/).flatMap {
+      Int($0.1)
+    }
     #expect(requests ?? .max <= 50)
     #expect(try trial.summary("b.run").certificates.map(\.isMet) == [true])
   }
@@ -115,7 +117,7 @@ struct LabelTests {
     let answers = server.questions.count { $0.contains("is there a circle") }
     #expect(certificate.isMet && verdict.trainingImages == 110 && !verdict.hasValidationSet)
     #expect(answers <= 110 + certificate.drawn)
-    #expect(try trial.text("a.run/student/README.md").contains("no validation set"))
+    #expect(try trial.text("a.run/student/README.md").contains("needs none"))
 
     // The next run draws one.
     try await trial.comd(
@@ -364,7 +366,7 @@ struct LabelTests {
   func hopeless() async throws {
     let (trial, server) = try await (TaskTrial(images: 800), unlearnable())
     defer { server.close() }
-    let stop = Reaction(texts: ["little will be saved"]) { kill($0, SIGKILL) }
+    let stop = Reaction(texts: ["will save few requests"]) { kill($0, SIGKILL) }
     try await trial.label(
       "a.jsonl", "--teacher-model", "m", "--agreement", "0.99", teacher: server.url,
       status: -SIGKILL, reaction: stop)

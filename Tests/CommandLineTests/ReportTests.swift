@@ -125,7 +125,7 @@ struct ReportTests {
     #expect(report.student?.path == "runs/demo/student")
     let text = reportText(report)
     #expect(text.contains("1500 accepted in 1510 attempts"))
-    #expect(text.contains("instructions: 1: 1 missing image"))
+    #expect(text.contains("instructions: 1 missing image"))
   }
 
   @Test("that is invalid is rejected with the path")

@@ -36,10 +36,10 @@ struct RunCommandTests {
       if option.1 == "--preset" { words[1] = "paper" }
       if option.1 == "--alpha" { words[1] = "ignore" }
       let command = try RunCommand.parse(["--config", file, "--dir", folder.path("run")] + words)
-      let error = await #expect(throws: ValidationError.self, "\(words)") {
+      let error = await #expect(throws: ComdError.self, "\(words)") {
         try await command.run()
       }
-      #expect(error?.message.contains("cannot be combined") == true, "\(words)")
+      #expect(error?.description.contains("cannot be combined") == true, "\(words)")
     }
   }
 }

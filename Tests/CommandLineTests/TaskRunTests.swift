@@ -144,7 +144,7 @@ struct TaskRunTests {
     ]
     let preview = try await trial.comd(more: first + ["--preview"])
     #expect(preview.output.contains("72 requests") && preview.output.contains("cost about"))
-    #expect(preview.log.contains("does not give the probability of every choice"))
+    #expect(preview.log.contains("does not return logprobs for every choice"))
     #expect(try trial.text("first/preview.html").components(separatedBy: "<img").count == 20 + 1)
     #expect(!FileManager.default.fileExists(atPath: trial.folder.path("first/student")))
     try await trial.comd(more: first)
@@ -259,7 +259,9 @@ struct TaskRunTests {
     #expect(measured.inputs.map(\.name).starts(with: ["16", "16:padded", "32", "32:padded"]))
     #expect(Set(measured.inputs.map(\.loss)).count == measured.inputs.count)
     #expect(
-      first.log.contains("the student gets --resolution \(chosen.name);") && !log.contains("nats"))
+      first.log.contains("the student will use --resolution \(chosen.name);")
+        && first.log.contains("Trying image resolution") && !log.contains("Trying image resolution")
+    )
     #expect(output.contains("\(chosen.name) (chosen)") && output.contains("character error rate"))
     #expect(server.questions.count == 40)
 

@@ -104,7 +104,7 @@ struct TeacherIdentityTests {
     #expect(try reported() == 7 * Double(afterLabeling))
 
     swapped.model.withLock { $0 = "small" }
-    #expect(try await label(server.url, status: 2).contains("the endpoint now has small"))
+    #expect(try await label(server.url, status: 2).contains("the endpoint now has 'small'"))
     let listed = await #expect(throws: ComdError.self) {
       try await review(Teacher(server.url), until: "no more images")
     }

@@ -180,7 +180,7 @@ struct RequestLimitTests {
     let isLow = limit == 200
     #expect(run.jobs(of: .judgeTrial).count == (isLow ? 0 : 48))
     #expect(run.judged(in: 1, .teacherFirst).isEmpty == isLow)
-    #expect(run.said.lines.contains { $0.contains("too little for a judge") } == isLow)
+    #expect(run.said.lines.contains { $0.contains("too low for a judge") } == isLow)
   }
 }
 

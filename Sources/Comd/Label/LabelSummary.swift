@@ -87,14 +87,14 @@ public struct LabelSummary: Codable, Sendable {
     if !classes.isEmpty {
       lines += ["", classTable]
       lines.append(
-        "The agreement is certified for all classes together. To certify one, pass --recall.")
+        "The certificate covers the folder as a whole. To certify a class's recall, pass --recall.")
     }
     let folder = (student as NSString).deletingLastPathComponent
     lines += ["", "report: \(folder)/report.html", "student: \(student)"]
     if hasHumanTeacher != true {
       lines.append(
         "to review the student's disagreements with the teacher: comd review \(shellWord(folder)) "
-          + "--teacher TEACHER")
+          + "--teacher URL_OR_MODEL")
     }
     return lines.joined(separator: "\n")
   }
@@ -129,10 +129,10 @@ public struct LabelSummary: Codable, Sendable {
 
   private var costSentence: String? {
     guard let requests else { return nil }
-    let spent = cost.map { String(format: ", which cost %.2f", $0) } ?? ""
+    let spent = cost.map { String(format: " They cost %.2f.", $0) } ?? ""
     let forAll = costOfAll.map { String(format: ", and cost about %.2f", $0) } ?? ""
-    return "The teacher got \(grouped(requests)) requests\(spent). Asking about every image would "
-      + "take \(grouped(images))\(forAll)."
+    return "The teacher got \(grouped(requests)) requests in all, including endpoint checks and "
+      + "retries.\(spent) Asking about every image would take \(grouped(images))\(forAll)."
   }
 
   var classesByFrequency: [(key: String, value: Class)] {

@@ -27,7 +27,9 @@ package struct Labeling: Sendable {
     threads: Int
   ) async throws -> LabelSummary {
     // 1. A task's run trains the student. A classifier selects its own training images.
-    if !hasStudent {
+    if hasStudent {
+      run.reporter.info("reusing the student and the teacher's answers in \(run.folder)")
+    } else {
       let threadsPerWorker = Run.threadsPerWorker(threads, workers: workers.count)
       _ = try await run.start(workers, threads: threadsPerWorker)
     }
@@ -70,7 +72,7 @@ package struct Labeling: Sendable {
     // themselves.
     plan.refusesBlankImages = run.settings.task?.imageOptions.allowsBlankImages != true
     return try await plan.predict(
-      ImageInputs(folder: images), to: files.studentAnswers, on: placement)
+      ImageInputs(folder: images), to: files.studentAnswers, isIntermediate: true, on: placement)
   }
 
   /// Step 3, which ends when the certificates hold or a limit is reached.
@@ -81,7 +83,10 @@ package struct Labeling: Sendable {
 
     // If a call that has finished is repeated, the teacher need not even be reachable.
     let isDone = try await certification.certifyWithoutRequests(save: files.saveHistory)
-    if isDone { return certification }
+    if isDone {
+      run.reporter.info("the certificate needs no further requests")
+      return certification
+    }
 
     let connection = try connectToTeacher(state, inference)
     let certifyingTeacher = CertifyingTeacher(

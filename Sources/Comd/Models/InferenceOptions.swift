@@ -43,7 +43,10 @@ public struct InferenceOptions: Hashable, Sendable {
   ) -> Precision {
     guard let precision else {
       let chosen = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-      if chosen != .f32 { reporter.info("the precision is \(chosen.rawValue)") }
+      if chosen != .f32 {
+        reporter.info(
+          "the numeric precision is \(chosen.rawValue); see --precision")
+      }
       return chosen
     }
     if let validated, validated != precision {

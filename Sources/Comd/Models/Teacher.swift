@@ -117,8 +117,8 @@ extension Teacher {
     let names = modelNames(in: reply?.data ?? Data())
     if names.isEmpty || names.contains(saved) { return }
     throw ComdError.invalidInput(
-      "the run's teacher is \(saved), but the endpoint now has "
-        + "\(names.joined(separator: ", ").prefix(300)). Serve the run's teacher again; or, if "
+      "the run's teacher is the model '\(saved)', but the endpoint now has "
+        + "'\(names.joined(separator: "', '").prefix(300))'. Serve the run's teacher again; or, if "
         + "only its name has changed, pass `--teacher-model \(shellWord(saved))`. For another "
         + "teacher, pass its name as --teacher-model, and another --dir")
   }
@@ -152,7 +152,7 @@ private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> 
     status = reply.status
     names = modelNames(in: reply.data)
   } catch {
-    throw unreachable("does not answer (\(error)); check its URL")
+    throw unreachable("is unreachable (\(error)); check its URL, and that the server is running")
   }
   if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
   switch status {

@@ -178,7 +178,13 @@ actor FallbackTeacher {
       reporter.warning("the teacher gave no answer about \(problem)")
       marked.fallback = .failed
     } catch let end as Budget.End where !options.stopsOnFailure {
-      if !isOverBudget { reporter.warning("\(end). Until then, unsure answers are marked") }
+      if !isOverBudget {
+        reporter.warning(
+          """
+          \(end). Until then, the student's low-confidence answers are kept, and marked with \
+          `fallback`
+          """)
+      }
       isOverBudget = true
       marked.fallback = .overBudget
     } catch {
@@ -198,7 +204,11 @@ actor FallbackTeacher {
 
   private func backOff(after error: any Error) {
     if backoff == nil {
-      reporter.warning("the teacher is away (\(error)); the student's unsure answers are marked")
+      reporter.warning(
+        """
+        the teacher is unreachable (\(error)), so the student's low-confidence answers are kept, \
+        and marked with `fallback`
+        """)
     }
     if error is EndpointFailing { connection = nil }
     // Requests that fail together lengthen the pause only once.

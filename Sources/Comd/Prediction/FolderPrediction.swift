@@ -48,7 +48,7 @@ struct FolderPrediction: Sendable {
   /// Entries of the folder that are not images.
   let unlisted: Int
   /// Whether the answers end up elsewhere, so that the file is not worth naming.
-  var isTemporary = false
+  var isIntermediate = false
   private let reporter: Reporter
 
   /// - Parameters:
@@ -65,7 +65,8 @@ struct FolderPrediction: Sendable {
     let listing = try ImageListing(folder: images.root, members: images.members) { name in
       do throws(StoreError) { try names.insert(name.text) } catch { failure = error }
       listed += 1
-      progress.update(listed)
+      // Only a large folder takes long enough to need a progress line.
+      if listed.isMultiple(of: 1_000) { progress.update(listed) }
       return failure == nil
     }
     if let failure { throw failure }
@@ -167,11 +168,20 @@ struct FolderPrediction: Sendable {
           + "\(out). To ask the teacher again, delete their lines and rerun the command")
     }
     let teacher = hasFallback ? ", \(tally.fromTeacher) of them the teacher's" : ""
-    let skipped = tally.skipped.images
-    let place = isTemporary ? "" : " to \(out)"
-    reporter.info(
-      "wrote \(tally.images - skipped) answers\(place)\(teacher); skipped \(skipped) images"
-        + (unlisted > 0 ? " and \(unlisted) other files" : ""))
+    let answers = tally.images - tally.skipped.images
+    var summary =
+      isIntermediate
+      ? "answered \(counted(answers, "image"))" : "wrote \(counted(answers, "answer")) to \(out)"
+    summary += teacher
+    if tally.skipped.images > 0 || unlisted > 0 {
+      summary += "; skipped \(counted(tally.skipped.images, "image"))"
+    }
+    if unlisted > 0 { summary += " and \(counted(unlisted, "other file"))" }
+    reporter.info(summary)
+  }
+
+  private func counted(_ count: Int, _ noun: String) -> String {
+    "\(count) \(noun)\(count == 1 ? "" : "s")"
   }
 }
 

@@ -33,7 +33,7 @@ package struct PredictionOutput: Sendable {
       ? nil
       : try AnswerOutput(
         out, format, of: .predict, images: images, choices: plan.task.choices?.names)
-    try await plan.predict(images, to: predictions, on: placement)
+    try await plan.predict(images, to: predictions, isIntermediate: converted != nil, on: placement)
     guard let converted else { return }
     try converted.replace(plan.reporter) { append in
       try PredictionFile.forEachPrediction(in: predictions) { _, image, members in

@@ -146,10 +146,11 @@ package struct PredictionPlan: Sendable {
 
   /// Appends a line to `out` for each image that it does not have yet.
   ///
-  /// - Parameter isTemporary: whether the caller deletes `out`, so that messages do not name it.
+  /// - Parameter isIntermediate: whether the answers end up in another file than `out`, so that
+  ///   the summary does not name it.
   @discardableResult
   package func predict(
-    _ images: ImageInputs, to out: String, isTemporary: Bool = false, on placement: Placement
+    _ images: ImageInputs, to out: String, isIntermediate: Bool = false, on placement: Placement
   ) async throws
     -> SkippedFiles
   {
@@ -163,7 +164,7 @@ package struct PredictionPlan: Sendable {
       of: images, to: out, settings: settings(images.root), deleted: deletedImages,
       scratch: scratch,
       reporter)
-    folder.isTemporary = isTemporary
+    folder.isIntermediate = isIntermediate
     if folder.missing == 0 { return SkippedFiles(otherFiles: folder.unlisted) }
     if refusesBlankImages { try folder.sampleOfMissing().requireContent(pixelMapping, reporter) }
     switch (model, placement) {
@@ -266,8 +267,8 @@ extension PredictionPlan.Request {
     }
     guard let task else {
       throw ComdError.invalidInput(
-        "\(path ?? "an endpoint") has no task of its own, unlike a student of `comd run --prompt`; "
-          + "to use it, pass --prompt to `comd predict`")
+        "\(path ?? "an endpoint") has no task of its own, because it was not trained with a fixed "
+          + "prompt. To ask it a question, use `comd predict --prompt` or `comd serve`")
     }
     if own != nil { reporter.warning("this is not the task that the student was trained for") }
     return (task, nil)

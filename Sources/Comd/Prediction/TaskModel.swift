@@ -80,8 +80,10 @@ actor TaskModel {
     guard calibrates, task.choices != nil, !hasWarned else { return }
     hasWarned = true
     reporter.warning(
-      "where the endpoint does not give the probability of every choice, its answers are taken as "
-        + "they are, without calibration")
+      """
+      the endpoint does not return logprobs for every choice, so comd uses its answers without \
+      calibration
+      """)
   }
 
   /// The model's bias toward each choice, measured when it is first needed.

@@ -48,8 +48,8 @@ struct CostTables {
       return times.map { $0 > 0 ? String(format: "%.1f", $0) : "–" }
         + [shareText(cost.operations, of: cost.peakOperations)]
     }
-    let kinds = ["prefill", "decode", "head", "tower", "training", "exchange", "waiting"]
-    return (["seconds", "model"] + kinds + ["of peak"], rows)
+    let kinds = ["prefill", "decode", "head", "vision", "training", "all-reduce", "waiting"]
+    return (["seconds", "model"] + kinds + ["of peak FLOP/s"], rows)
   }
 
   /// Workers may report a part that exceeds its whole.

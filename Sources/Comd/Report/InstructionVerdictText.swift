@@ -50,14 +50,14 @@ extension InstructionVerdict {
       <p>\(escaped(remarks.joined(separator: " ")))</p>
       \(section("What the student has learned", learned))
       \(section("Where it still disagrees", failures))
-      \(input.map { htmlTable("The choice of the input", $0.table) } ?? "")
+      \(input.map { htmlTable("Image resolutions that were compared", $0.table) } ?? "")
       """
   }
 
   private var headline: String {
     if overall.isBetter { return "The student has improved." }
     if overall.isWorse { return "The student has become worse: try a lower --learning-rate." }
-    return "Inconclusive: the student's change may be chance."
+    return "Inconclusive: the change in the student's agreement may be due to chance."
   }
 
   private var findings: [String] {
@@ -65,6 +65,11 @@ extension InstructionVerdict {
       "Its agreement with the teacher is \(percent(overall.after.value)) (95 % interval "
         + "\(overall.after.range)), against \(percent(overall.before.value)) before fine-tuning."
     ]
+    if !overall.isBetter, !overall.isWorse {
+      sentences.append(
+        "For a clearer result, add images and raise --max-teacher-requests, which gives more "
+          + "training and validation questions.")
+    }
     guard skills.count > 1 else { return sentences }
     let better = skills.filter(\.isBetter).map(\.name.printableLine)
     let worse = skills.filter(\.isWorse).map(\.name.printableLine)
@@ -74,11 +79,12 @@ extension InstructionVerdict {
   }
 
   private var remarks: [String] {
-    let about = images > 0 ? " about \(images) images" : ""
-    let augmented = augmentedQuestions > 0 ? "; the augmentor wrote \(augmentedQuestions)" : ""
+    let about = images > 0 ? " about \(images) held-out images" : ""
+    let generated =
+      augmentedQuestions > 0 ? " A model wrote \(augmentedQuestions) of the questions." : ""
     var sentences = [
-      "Measured on \(overall.questions) validation questions\(about) that the student was not "
-        + "fine-tuned on\(augmented). Parentheses give 95 % intervals."
+      "The validation set has \(overall.questions) questions\(about)."
+        + generated + " Parentheses give 95 % confidence intervals."
     ]
     if unansweredQuestions > 0 {
       sentences.append("\(unansweredQuestions) more do not count, because a model gave no answer.")
@@ -94,7 +100,9 @@ extension InstructionVerdict {
           + "(ROUGE-L), so a correct answer in other words gets little credit.")
     }
     if let withoutImages {
-      sentences.append("Without seeing the images, the student reaches \(percent(withoutImages)).")
+      sentences.append(
+        "As a baseline, the student's agreement is \(percent(withoutImages)) if the images are "
+          + "hidden.")
     }
     return sentences
   }
@@ -108,7 +116,8 @@ extension InstructionVerdict {
 
   private var curveTable: Table {
     let rows = curve.enumerated().map { index, point in
-      let name = index == 0 ? "before" : index == iteration ? "\(index) (saved)" : "\(index)"
+      let name =
+        index == 0 ? "before" : index == iteration ? "\(index) (the saved student)" : "\(index)"
       return [name, grouped(point.requests), point.agreement.text]
     }
     return (["iteration", "requests for training", "agreement"], rows)

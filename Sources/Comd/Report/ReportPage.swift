@@ -47,7 +47,7 @@ func reportPage(
     \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
     <h2>Versions</h2>
     \(facts(report, manifest))
-    \(manifest?.settings.map(instructionsToRepeat) ?? "")
+    \(manifest?.settings.map { instructionsToRepeat($0, isLabeling: labeling != nil) } ?? "")
     """
   return htmlPage(title: title + titleEnd, body)
 }
@@ -82,15 +82,17 @@ package func isReportPage(_ path: String) -> Bool {
   return text.hasPrefix(pageStart) && text.contains(titleEnd + "</title>")
 }
 
-private func instructionsToRepeat(_ settings: String) -> String {
-  """
-  <h2>Reproduce this run</h2>
-  <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
-  run.</p>
-  <pre>comd run --config cluster.yaml --dir runs/again</pre>
-  <details><summary>Settings</summary>
-  <pre>\(escaped(settings))</pre></details>
-  """
+private func instructionsToRepeat(_ settings: String, isLabeling: Bool) -> String {
+  let details = "<details><summary>Settings</summary>\n<pre>\(escaped(settings))</pre></details>"
+  // `comd label` takes no config file.
+  if isLabeling { return details }
+  return """
+    <h2>Reproduce this run</h2>
+    <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
+    run.</p>
+    <pre>comd run --config cluster.yaml --dir runs/again</pre>
+    \(details)
+    """
 }
 
 private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
@@ -118,7 +120,8 @@ private func charts(_ report: RunReport) -> [String] {
   func bars(_ title: String, _ names: [String], _ counts: (RunReport.Iteration) -> [Int?])
     -> String
   {
-    barChart(
+    guard report.hasCompetition else { return "" }
+    return barChart(
       title, labels: iterations.map { "\($0.index)" }, names: names,
       values: iterations.map { counts($0).map { Double($0 ?? 0) } })
   }

@@ -1,5 +1,6 @@
 import ComdDomain
 import ComdEvaluation
+import ComdLocations
 import ComdTasks
 import Foundation
 package import ComdStore
@@ -40,12 +41,20 @@ func instructionResultText(_ report: RunReport) -> String {
   var parts: [String?] = [report.instructionVerdict?.text ?? noVerdict]
   parts += report.setsBesideVerdict.map(\.text)
   parts += (report.faultyWorkers ?? []).map(\.reason)
-  parts += [truncatedText(report), skippedText(report), costText(report), studentText(report)]
+  let usage = report.student.map {
+    "student: \($0.path)\n"
+      + "to use it: comd predict \(shellWord($0.path)) IMAGE --prompt QUESTION"
+  }
+  // The run has just printed its duration, which also includes choosing the resolution.
+  let cost = costText(report, includesDuration: false)
+  parts += [truncatedText(report), skippedText(report), cost, usage]
   return parts.compactMap(\.self).joined(separator: "\n\n")
 }
 
 private func studentText(_ report: RunReport) -> String? {
-  report.student.map { "student: \($0.path)" + ($0.weightsSha256.map { "\nweights \($0)" } ?? "") }
+  report.student.map { student in
+    "student: \(student.path)" + (student.weightsSha256.map { "\nweights SHA-256: \($0)" } ?? "")
+  }
 }
 
 extension RunReport {
@@ -70,8 +79,8 @@ extension InputTrial {
 /// Nil if nothing was skipped.
 func skippedText(_ report: RunReport) -> String? {
   guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
-  let lines = skipped.map { "  \(phaseTitle($0.phase)): \($0.count): \(reasonsText($0.reasons))" }
-  return "skipped (report.json lists the first few):\n" + lines.joined(separator: "\n")
+  let lines = skipped.map { "  \(phaseTitle($0.phase)): \(reasonsText($0.reasons))" }
+  return "Skipped inputs, which the run's folder `skipped` lists:\n" + lines.joined(separator: "\n")
 }
 
 /// A table for both the text and the HTML report.
@@ -107,8 +116,11 @@ func tokenTable(_ tokens: [ServerTokens]) -> Table {
 }
 
 func iterationTable(_ report: RunReport) -> Table {
+  // Without a benchmark, the score of an iteration is that of the validation set.
+  let hasBenchmark = report.evaluationRuns.contains { $0.name != RunReport.validationSet }
+  let measure = report.verdict?.measure ?? (hasBenchmark ? "accuracy" : "agreement")
   let header = [
-    "iteration", "trained on", "steps", "loss", "accuracy", "judged", "unparsed", "consistent",
+    "iteration", "trained on", "steps", "loss", measure, "judged", "unparsed", "consistent",
     "difficult", "easy", "requested", "new", "cache",
   ]
   let rows = report.iterations.map { iteration in
@@ -126,7 +138,22 @@ func iterationTable(_ report: RunReport) -> Table {
       number(iteration.pools?.cache),
     ]
   }
-  return (header, rows)
+  if report.hasCompetition { return (header, rows) }
+  let trainingColumns = 5
+  return (Array(header.prefix(trainingColumns)), rows.map { Array($0.prefix(trainingColumns)) })
+}
+
+extension RunReport {
+  /// Whether any iteration has assessed the student's answers, or has added instructions.
+  var hasCompetition: Bool {
+    iterations.contains { iteration in
+      let assessment = iteration.assessment
+      let counts = [
+        assessment?.judged, assessment?.difficult, assessment?.easy, iteration.augmentation?.asked,
+      ]
+      return counts.contains { $0 ?? 0 > 0 }
+    }
+  }
 }
 
 /// How many teacher answers were truncated; nil if none was.

@@ -47,10 +47,12 @@ private func result(_ report: RunReport) -> String? {
     + "it was \(percent(first.evaluation.accuracy))\(ending)"
 }
 
-func costText(_ report: RunReport) -> String? {
+func costText(_ report: RunReport, includesDuration: Bool = true) -> String? {
   var parts: [String] = []
   if report.finished == true, let first = report.phases?.first, let last = report.phases?.last {
-    parts.append("the run took \(clock(last.began.timeIntervalSince(first.began)))")
+    if includesDuration {
+      parts.append("the run took \(clock(last.began.timeIntervalSince(first.began)))")
+    }
     let workers = (report.workers ?? []).filter { $0.busy > 0 }
     let seconds = workers.reduce(0) { sum, worker in
       // A worker has one entry for each time it joined.
@@ -75,6 +77,7 @@ func costText(_ report: RunReport) -> String? {
     parts.append(usage + cost)
   }
   guard let first = parts.first else { return nil }
+  guard includesDuration else { return "The run used \(parts.joined(separator: " and "))." }
   return capitalized(first)
     + (parts.count > 1 ? ", with " + parts.dropFirst().joined(separator: " and ") : "") + "."
 }

@@ -211,7 +211,8 @@ extension InputChoice {
   func trial(on examples: Examples) throws -> InputTrial {
     var trial = InputTrial()
     guard examples.first.count >= InputTrial.imagesMin else {
-      reporter.warning("too few answers to measure which input the student needs; see --resolution")
+      reporter.warning(
+        "there are too few answers to choose the image resolution; to set it, pass --resolution")
       return trial
     }
     let compute = try InferenceOptions().compute()
@@ -277,8 +278,8 @@ extension InputChoice {
   ) throws -> InputTrial.Input {
     let processor = processor(side: side, pads: pads)
     let encoder = try PromptEncoder(trainer.model)
-    let name = "--resolution \(TaskSettings.Resolution.pixels(side, trims: trims, pads: pads))"
-    let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
+    let name = "resolution \(TaskSettings.Resolution.pixels(side, trims: trims, pads: pads))"
+    let progress = reporter.progress("trying image " + name, unit: "images", total: examples.count)
     let start = ContinuousClock.now
     var losses: [Double] = []
     for example in examples {
@@ -300,9 +301,7 @@ extension InputChoice {
       side: side, pads: pads, gigaflops: meanGigaflops(of: examples, processor), losses: losses)
     if trims { input.trims = true }
     input.seconds = (.now - start) / .seconds(1)
-    if input.loss.isFinite {
-      reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
-    } else {
+    if !input.loss.isFinite {
       reporter.info("\(name): skipped, because the untrained student's loss is not finite")
     }
     return input

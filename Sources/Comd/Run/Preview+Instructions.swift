@@ -32,8 +32,11 @@ extension Run {
     reporter.info("preview: \(path). To start the run, rerun the command without --preview")
     let lines = answers.map { row in
       let answer = [row.answer, row.problem.map { "(\($0))" }].compactMap(\.self)
-      return [row.instruction ?? "(no instruction)", "  " + answer.joined(separator: " ")]
-        .map { $0.printableLine }.joined(separator: "\n")
+      let image = row.image.isEmpty ? "" : row.image + ": "
+      return [
+        image + (row.instruction ?? "(no instruction)"), "  " + answer.joined(separator: " "),
+      ]
+      .map { $0.printableLine }.joined(separator: "\n")
     }
     return (findings, (lines + [""] + findings.sentences(settings)).joined(separator: "\n"))
   }

@@ -200,7 +200,7 @@ private struct Preview: Sendable {
         name: item.name,
         [
           ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
-          ("class names", row.classNames), ("label", row.label),
+          ("zero-shot classifier", row.classNames), ("label", row.label),
           ("problem", row.problem),
         ])
     }

@@ -60,8 +60,7 @@ struct PreviewFindings: Encodable {
 
   /// The forecast for the teacher, and that for the student if there is one.
   func sentences(_ settings: RunSettings) -> [String] {
-    let count = settings.task == nil ? "up to \(teacherRequests)" : "\(teacherRequests)"
-    var teacher = "The run sends the teacher \(count) requests"
+    var teacher = "The run sends the teacher up to \(teacherRequests) requests"
     if let teacherSeconds { teacher += ", which take about \(clock(teacherSeconds))" }
     if let teacherTokens { teacher += " and \(grouped(teacherTokens)) tokens" }
     if let cost = teacherCost {
@@ -70,7 +69,7 @@ struct PreviewFindings: Encodable {
         teacher += ", which is over the budget: raise it, or lower --max-teacher-requests"
       }
     } else if teacherTokens != nil {
-      teacher += " (--teacher-price gives their cost)"
+      teacher += ". To estimate their cost, pass --teacher-price"
     }
     guard let seconds = studentSeconds else { return [teacher + "."] }
     return [teacher + ".", "Training the student takes roughly \(clock(seconds)) on this machine."]

@@ -71,8 +71,10 @@ extension Run {
     let slowdown = trial.slowdown(from: operationsPerSecond(choice.precision))
     let seconds = try slowdown * forecast(run.settings)
     reporter.info(
-      "the student gets --resolution \(resolution); training and validating it takes up to roughly "
-        + "\(clock(seconds)) on this machine")
+      """
+      the student will use --resolution \(resolution); training and validation will take about \
+      \(clock(seconds))
+      """)
     return run
   }
 

@@ -184,6 +184,9 @@ public struct Run: Sendable {
     local.keyVariables = settings.keyVariables
     let addresses = try local.prepare(settings.coordinator)
     try requireDiskSpace(workers: workers.count)
+    if try RunStore(reading: folder).hasStarted() {
+      reporter.info("resuming the run in \(folder); its stored answers and results are reused")
+    }
     var run = try await choosingInput()
     run.settings.coordinator = addresses
     var service = run.coordinator(keys: local.keysFolder, allowsOtherPorts: true)

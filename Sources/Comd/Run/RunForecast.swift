@@ -1,3 +1,4 @@
+import ComdCoordinatorCore
 import ComdDatasets
 import ComdDistillation
 import ComdDomain
@@ -150,7 +151,6 @@ struct RunForecast {
 
 extension RunForecast {
   private static let bytesPerGiB: Double = 0x1p30
-  private static let secondsPerHour: Double = 3_600
 
   /// The forecast as lines for the user.
   func sentences() throws -> [String] {
@@ -161,13 +161,10 @@ extension RunForecast {
   }
 
   private var timeSentence: String {
-    let hours = totalSeconds / Self.secondsPerHour
     let iterations =
       instructionCounts.count == 1 ? "one iteration" : "\(instructionCounts.count) iterations"
-    let sentence =
-      "\(instructionCounts.last ?? 0) instructions in \(iterations) take roughly "
-      + "\(short(hours)) hours on this machine; `comd data check` measures it"
-    return generatesInstructions ? sentence : "for example, " + sentence
+    return "a run with \(instructionCounts.last ?? 0) instructions in \(iterations) takes roughly "
+      + "\(clock(totalSeconds)) on this machine"
   }
 
   private var imageSizeAdvice: String? {

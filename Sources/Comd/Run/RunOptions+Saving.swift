@@ -1,5 +1,7 @@
+import ComdDatasets
 import ComdDomain
 import ComdFormats
+import ComdLocations
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -21,6 +23,7 @@ extension RunOptions {
   {
     let fileExists = FileManager.default.fileExists(atPath: path)
     let saved = fileExists ? try RunSettings.load(file: path) : nil
+    if let saved { try requireRelated(to: saved, in: folder) }
     let requested = try settings(in: folder, saved: saved, after: earlier, reporter)
     let configText = "# Written by comd from the options of this run.\n" + requested.redacted
     // Parsing validates the options like any config file: numbers must be in range, and input files
@@ -32,6 +35,7 @@ extension RunOptions {
       throw ComdError.invalidInput(message)
     }
     try requested.requireEnoughImages()
+    try requireInstructionFormat()
     // Reading the configs keeps a misspelled or unsupported model name from being saved.
     for model in [teacher.model, requested.models.student.path] where hubName(model) != nil {
       _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
@@ -43,6 +47,27 @@ extension RunOptions {
     try write(Data(configText.utf8), toFile: path)
     reporter.info("saved these options as \(path)")
     return requested
+  }
+
+  /// Refuses a folder whose run has other images and another prompt, as when `--dir` is forgotten.
+  private func requireRelated(to saved: RunSettings, in folder: String) throws {
+    guard !images.isEmpty, resolved(images) != resolved(saved.data.images),
+      prompt != saved.task?.definition.prompt,
+      (try? RunStore(reading: folder).hasStarted()) == true
+    else { return }
+    throw ComdError.invalidInput(
+      "\(folder) already has a different run, on the images in \(saved.data.images). To start a "
+        + "new run, name another folder with --dir")
+  }
+
+  /// Refuses a file of instructions that is not JSON, before any model is downloaded.
+  private func requireInstructionFormat() throws {
+    guard let instructions else { return }
+    var file = InstructionFile(instructions)
+    guard case .failure(let problem) = file.next(), !problem.isRecordProblem,
+      case .unknownFormat = problem.kind
+    else { return }
+    throw ComdError.invalidInput("\(problem)")
   }
 
   private static func canReplace(

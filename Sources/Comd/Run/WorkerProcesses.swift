@@ -42,7 +42,8 @@ struct WorkerProcesses {
       // A clean exit: the worker was drained, or the run is over.
       if exit.status == 0 { continue }
       let how = exit.isSignal ? "was ended by" : "ended with"
-      reporter.warning("worker \(name) \(how) \(exit); its jobs go to others, \(left) left")
+      reporter.warning(
+        "worker \(name) \(how) \(exit); its jobs go to the other workers (\(left) left)")
       if left > 0 { continue }
       if restarts == Self.restartsMax {
         throw ComdError.failed(

@@ -107,5 +107,9 @@ package func requireModel(_ option: String, _ model: String) throws {
     throw ComdError.invalidInput(
       "\(option): an ONNX file runs in Python, with `comd.load`; here, pass the student's folder")
   }
+  if model.contains(/^[\w.-]+:\d{2,5}(\/|$)/), !FileManager.default.fileExists(atPath: model) {
+    throw ValidationError(
+      "\(option): a server needs a full URL, such as http://localhost:8000/v1.")
+  }
   if hubName(model) == nil { try requireFile(option, model) }
 }

@@ -76,20 +76,21 @@ struct StudentOptions: ParsableArguments {
   var describe: [String] = []
   @Option(
     help: ArgumentHelp(
-      "The longer side of the student's images, or `original`. A task also takes 512:padded or "
-        + "1024:trimmed. By default, comd measures which resolution the student needs.",
+      "The longer side of the student's images, or `original`. With --prompt, 512:padded pads the "
+        + "images instead of stretching them, and 1024:trimmed crops their blank margins. By "
+        + "default, comd measures which resolution the student needs.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
-      "The peak learning rate of fine-tuning. With LoRA, the default is 1e-3 for a task and "
-        + "otherwise 5e-4. Without LoRA, it is 5e-5 and 2e-5. For a classifier, it is 3e-5.",
+      "The peak learning rate of fine-tuning. With --prompt, the default is 1e-3 (5e-5 without "
+        + "LoRA, and 3e-5 for a classifier). Without --prompt, it is 5e-4 (2e-5 without LoRA).",
       valueName: "rate"))
   var learningRate: Double?
   @Option(
     help: ArgumentHelp(
-      "Which images are related, and so stay on one side of the validation split: near-duplicates "
-        + "and video frames (auto), or the images of each folder.", valueName: "rule"))
+      "How to group related images, to prevent leakage between training and validation: by "
+        + "near-duplicates and video frames (auto), or by subfolder.", valueName: "rule"))
   var groupBy: Grouping?
   @Option(help: "The seed of the split, of training and of sampling (default: 1).")
   var seed: UInt64?

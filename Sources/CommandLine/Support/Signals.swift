@@ -19,7 +19,7 @@ package func untilStopped<Result: Sendable>(
     await first.wait()
     // The work finished without a signal.
     if Task.isCancelled { return }
-    log("comd: finishing work in progress; send the signal again to stop immediately")
+    log("comd: finishing work in progress; press Ctrl-C again to stop immediately")
     await leaving()
   }
 }

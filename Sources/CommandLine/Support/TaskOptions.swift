@@ -49,7 +49,7 @@ struct AnsweringOptions: ParsableArguments {
   var calibration = true
   @Option(
     help: ArgumentHelp(
-      "The values of 16-bit images that become black to white, such as 0-4095 (default: the "
+      "The range of 16-bit pixel values to scale to 0-255, such as 0-4095 (default: the "
         + "student's, or measured on the images).", valueName: "low-high"),
     transform: {
       guard let range = PixelRange($0) else {
@@ -105,8 +105,8 @@ struct EndpointOptions: ParsableArguments {
   var teacherExtraBody: String?
   @Option(
     help: ArgumentHelp(
-      "Reduce the teacher's images to this longer side, or `original` (default: 512 for classes, "
-        + "otherwise 1024).", valueName: "pixels"),
+      "Downscale the teacher's images to at most this many pixels on the longer side, or keep the "
+        + "`original` size (default: 512 for classes, otherwise 1024).", valueName: "pixels"),
     transform: {
       guard let resolution = TaskSettings.Resolution($0), !resolution.isAdjusted else {
         throw ValidationError("It takes auto, original, or a number of pixels.")
@@ -170,7 +170,7 @@ struct FallbackOptions: ParsableArguments {
   var teacherAnswers: String?
   @Option(
     help: ArgumentHelp(
-      "The request limit for an endpoint, over all reruns (for a server, default: "
+      "The request limit for an endpoint, over all reruns (default for `comd serve`: "
         + "\(Serve.defaultMaxTeacherRequests)).", valueName: "count"))
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions

@@ -40,9 +40,7 @@ public struct InstructionRecord: Hashable, Sendable {
 /// Only one record is in memory at a time. An invalid one yields a `DataProblem` with file, record
 /// and line.
 public struct InstructionFile: Sequence, IteratorProtocol {
-  private static let expected =
-    #"JSON such as {"image": "1.jpg", "conversations": "#
-    + #"[{"from": "human", "value": "What is this?"}]}"#
+  private static let expected = #"JSON such as {"image": "1.jpg", "question": "What is this?"}"#
 
   private var records: JSONRecords
 

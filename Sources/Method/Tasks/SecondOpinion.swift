@@ -123,22 +123,23 @@ public struct SecondOpinion: Codable, Equatable, Sendable {
     var all = fields.map { field in
       let place = field.name == ClassHeads.wholeAnswer ? "" : " about \(field.name.prefix(60))"
       let finding =
-        "The teacher and the class names (zero-shot) disagree\(place) on \(field.disagreements) of "
-        + "\(images) images."
+        "A zero-shot classifier, which knows only the class names, disagrees with the teacher"
+        + "\(place) on \(field.disagreements) of \(images) images."
       if field.winner == nil { return finding }
-      return finding + " In a review of these, the names were right \(field.nameWins) times, and "
-        + "the teacher \(field.teacherWins) times."
+      return finding + " In a review of these images, that classifier was right "
+        + "\(field.nameWins) times, and the teacher \(field.teacherWins) times."
     }
     if let overruledAnswers {
       all.append(
-        "The student has therefore learned the names' answer for \(overruledAnswers) training "
+        "The student has therefore learned the zero-shot answer for \(overruledAnswers) training "
           + "images, and its agreement with the teacher does not show how good it is.")
     } else if !isDecided {
       all.append(
-        "Either the teacher is weak, or the names say little about these images. After the run, "
-          + "`comd review` finds out which, in at most \(Self.decisionsMax) decisions.")
+        "That is common with technical class names, but it can also mean that the teacher is weak. "
+          + "To find out after the run, check up to \(Self.decisionsMax) images in `comd review`.")
     } else if favorsNames {
-      all.append("The classifier of `comd run --results-from` this run will follow the names.")
+      all.append(
+        "To train a student on the zero-shot answers, pass this run to `comd run --results-from`.")
     }
     return all
   }

@@ -46,8 +46,8 @@ public struct TaskValidation: Sendable {
     let replies = byImage(teacher)
     guard let prior = prior(replies) else {
       let note =
-        "The teacher's endpoint does not give the probability of every choice, so its answers are "
-        + "taken as they are, without calibration."
+        "The teacher does not return logprobs for every choice, so comd uses its answers without "
+        + "calibration. No action is needed."
       return (nil, note)
     }
     let answered = evaluated.compactMap { image in

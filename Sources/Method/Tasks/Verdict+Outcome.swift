@@ -5,8 +5,9 @@ import Foundation
 
 extension Verdict {
   public static let noValidationSentence =
-    "It has no validation set, which `comd label` does not need. For a verdict or a fallback, "
-    + "start `comd run` with the teacher, the task and `--results-from` this run."
+    "The student has not been evaluated on a validation set, because `comd label` needs none. To "
+    + "evaluate it, or to use it with a fallback, start `comd run` with the same teacher, images "
+    + "and prompt, and pass this run's folder as `--results-from`."
 
   public var hasValidationSet: Bool { agreement.student.total > 0 || unmeasuredImages != nil }
 
@@ -98,7 +99,10 @@ extension Verdict {
     let images = Double(sampleSize)
     let scaleMax = 100_000 / images
     guard scaleMax > 1 else { return nil }
-    let scale = bisect(1...scaleMax) { lead(scaledBy: $0).isDecisive }
+    // A larger validation set takes another run, whose student widens the interval.
+    var next = self
+    if !restsOnLabels { next.agreement.student.students = (agreement.student.students ?? 1) + 1 }
+    let scale = bisect(1...scaleMax) { next.lead(scaledBy: $0).isDecisive }
     guard scale < 0.99 * scaleMax else { return nil }
     return Int(((scale - 1) * images).rounded(.up))
   }
@@ -112,8 +116,8 @@ extension Verdict {
   public var moreImagesSentence: String? {
     let measured = restsOnLabels ? accuracy?.student.total ?? 0 : agreement.student.total
     guard let moreImages, measured + moreImages <= validationSizeMax else { return nil }
-    return
-      "About \(moreImages) more \(restsOnLabels ? "labels" : "validation images") would decide."
+    let noun = restsOnLabels ? "labels" : "validation images"
+    return "A conclusive result would take about \(moreImages) more \(noun)."
   }
 
   /// The sentences about `weakClasses`, with which `reservations` ends.

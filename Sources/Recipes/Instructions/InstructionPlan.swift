@@ -70,8 +70,8 @@ extension Preparation {
     if augments, !plan.freshImages.isEmpty {
       log.notice(
         """
-        the teacher will also be asked about other images of \(settings.data.images) than those of \
-        the first instructions; keep your test images in another folder
+        any image in \(settings.data.images) may be sent to the teacher and used for training, so \
+        keep your test images in another folder
         """)
     }
     if plan.validation.isEmpty, plan.validationImages.isEmpty, settings.data.validationSize == nil {

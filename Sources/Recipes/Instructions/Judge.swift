@@ -141,7 +141,7 @@ struct Judge {
     let result = try await run.once(RunPhase.checkingJudge.name) {
       guard try allowance.coversJudgeTrial(after: pools) else {
         inputs.log.notice(
-          "max_teacher_requests leaves too little for a judge: answers are compared by their words")
+          "the request limit is too low for a judge, so answers are compared by their words")
         return JudgeTrialResult(isUnaffordable: true)
       }
       guard pools.cache.count >= JudgeTrial.pairsRange.lowerBound else { return JudgeTrialResult() }

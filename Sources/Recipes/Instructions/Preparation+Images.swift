@@ -85,8 +85,9 @@ extension Preparation {
     if count > 0 {
       log.warning(
         """
-        at least \(count) of the \(heldOut.count) validation images look like training images. \
-        If they are copies, or frames of one video, keep only one of each: they flatter the student
+        at least \(count) of the \(heldOut.count) validation images look like training images. If \
+        they are copies, or frames of one video, the verdict will be too optimistic: keep only one \
+        of each
         """)
     }
     return count

@@ -73,9 +73,11 @@ extension Preparation {
     if pool.isEmpty {
       throw PreparationError.noInstructions(file: file, first: skipped.records.first)
     }
-    if !held.isEmpty {
-      log.notice("validation set: \(held.count) more instructions, evaluated every iteration")
-    }
+    log.notice(
+      """
+      \(lastPart(of: file)) gives \(pool.count) instructions for training, and \(held.count) for \
+      validation
+      """)
     tell(of: pool)
     return ImportedPool(
       instructions: pool, validation: held.sorted().map { drafts[$0] }, records: total,
@@ -90,8 +92,8 @@ extension Preparation {
         none of the \(pool.count) instructions has an image, so the student is fine-tuned on text \
         alone. To use your images, name one in each record: {"image": "1.jpg", "question": "…"}
         """)
-    } else {
-      log.notice("\(pool.count) instructions, \(shown) of them with an image")
+    } else if shown < pool.count {
+      log.notice("\(pool.count - shown) of the training instructions have no image")
     }
     if settings.reading.instructionsPerImage != nil,
       (try? store.fact(Fact.firstInstructions)) == nil

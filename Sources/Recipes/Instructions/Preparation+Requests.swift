@@ -25,11 +25,11 @@ extension Preparation {
     if first.count < pool.count {
       log.notice(
         """
-        max_teacher_requests does not cover all instructions: the first iteration takes \
+        the request limit does not cover all instructions, so the first iteration takes \
         \(first.count) at random
         """)
     } else if later.perIteration == 0, settings.method.iterations > 1 {
-      log.notice("max_teacher_requests leaves too few requests for a second iteration")
+      log.notice("the request limit is too low for a second iteration")
     }
     pool = Pools(imported: first).cache
     return later
@@ -103,8 +103,7 @@ extension Preparation {
     let share = left / max(sharesMin, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }
-    log.notice(
-      "max_teacher_requests allows first instructions for \(count) of \(names.count) images")
+    log.notice("the request limit allows first instructions for \(count) of \(names.count) images")
     var random = SeededRandom(seed: settings.method.seed, "images within the limit")
     return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
   }

@@ -76,7 +76,9 @@ final class ClassNameEmbedder {
     for start in stride(from: 0, to: texts.count, by: Self.batchSize) {
       try Task.checkCancellation()
       let batch = Array(texts[start...].prefix(Self.batchSize))
-      log.notice("embedding class names \(start + 1) to \(start + batch.count) of \(texts.count)")
+      log.log(
+        level: texts.count > Self.batchSize ? .notice : .info,
+        "embedding class names \(start + 1) to \(start + batch.count) of \(texts.count)")
       let embeddings = try tower.embeddings(of: batch)
       guard embeddings.joined().allSatisfy(ClosedRange.features.contains) else {
         throw FormatError(

@@ -34,7 +34,8 @@ extension Probing {
       case .evaluate(let encoder, let count):
         let countBefore = examples.count
         try await computeFeatures(
-          of: examples.prefix(count).images, with: encoder, as: stage(ofTrying: encoder))
+          of: examples.prefix(count).images, with: encoder,
+          as: stage(ofTrying: encoder, again: latestCandidates[encoder] != nil))
         guard examples.count == countBefore else {
           // Trials are compared image by image, so they begin again without the unreadable images.
           search = EncoderSearch(encoders: features.encoders.count, images: examples.count)
@@ -50,10 +51,17 @@ extension Probing {
     }
   }
 
-  private func stage(ofTrying encoder: Int) -> Stage {
+  /// The search ends early if an encoder is good enough, so the later ones may never be tried.
+  private func stage(ofTrying encoder: Int, again: Bool) -> Stage {
     let count = features.encoders.count
     let title =
-      count > 1 ? "Comparing encoders (\(encoder + 1) of \(count))" : Stage.extractingFeatures.title
+      if count == 1 {
+        Stage.extractingFeatures.title
+      } else if again {
+        "Trying encoder \(encoder + 1) on more images"
+      } else {
+        "Trying encoder \(encoder + 1) of up to \(count)"
+      }
     return Stage(title, unit: "images", endsPhase: false)
   }
 

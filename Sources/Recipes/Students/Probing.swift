@@ -106,9 +106,8 @@ final class Probing {
 
   private func logStudent(_ report: ClassifierReport) {
     let usesNames = report.usesClassNames == true
-    log.notice(
-      "the student is \(report.chosen.student)\(usesNames ? ", and also uses the class names" : "")"
-    )
+    let namesText = usesNames ? "; it also uses text embeddings of the class names" : ""
+    log.notice("the student is \(report.chosen.student) (model:pixels:layers)\(namesText)")
     if !usesNames, !task.options.descriptions.isEmpty {
       log.warning(
         """

@@ -42,7 +42,7 @@ struct LabelingForecast {
     let cost = outlook.cost.map { String(format: ", at a cost of %.2f", $0 * Double(total)) } ?? ""
     task.inputs.log.notice(
       """
-      estimated total after \(known) answers: about \(total) requests for \(split.images) \
+      estimated total after \(known) answers: about \(total) requests to label all \(split.images) \
       images\(cost)
       """)
     progress.update { figures in
@@ -71,8 +71,8 @@ struct LabelingForecast {
       : "the student is still unsure of most images"
     task.inputs.log.warning(
       """
-      little will be saved, because \(cause). Lower --agreement, or improve the prompt; \
-      `comd review` shows the disagreements
+      the student will save few requests, because \(cause). Lower --agreement, or improve the \
+      prompt; `comd review` shows the disagreements
       """)
   }
 }

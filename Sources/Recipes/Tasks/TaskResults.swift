@@ -100,8 +100,8 @@ struct TaskResults {
     var notes = [answers.teacherPrior.note].compactMap(\.self)
     if settings.selectsBeforeTraining, answers.savedIteration > 1 {
       notes.append(
-        "The student has chosen difficult training images, so its cross-validated agreement is low."
-      )
+        "Active learning prefers difficult training images, so the cross-validated agreement may "
+          + "underestimate the student.")
     }
     if !student.keptAnswers.isEmpty {
       notes.append(

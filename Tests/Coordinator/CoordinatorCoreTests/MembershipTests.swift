@@ -141,7 +141,7 @@ struct MembershipTests {
     #expect(driver.beat(alice, credit: 3).assignments(to: alice).isEmpty)
     #expect(
       driver.say(.goodbye, alice).persisted
-        .contains(.workerLeft(alice, reason: "said goodbye")))
+        .contains(.workerLeft(alice, reason: "exited normally")))
   }
 
   @Test("that is revoked is excluded immediately, and its jobs are reassigned")

@@ -34,6 +34,12 @@ struct RateMeterTests {
     #expect(Self.rate(before + after) == 5)
   }
 
+  @Test("forgets the time in which the workers have loaded the model")
+  func warmUp() {
+    let afterLoading = (1...10).map { (second: 30 + $0, settled: 2 * $0) }
+    #expect(Self.rate([(0, 0)] + afterLoading) == 2)
+  }
+
   @Test("does not count the results that a resumed run finds in its store")
   func resumed() {
     #expect(Self.rate([(0, 0), (1, 350)], stored: 350) == nil)

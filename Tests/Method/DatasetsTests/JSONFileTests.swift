@@ -90,13 +90,13 @@ struct JSONFileTests {
     #expect(found.problems.count == 2)
   }
 
-  @Test("in an unknown format gets an error that lists the formats, with an example")
+  @Test("in an unknown format gets an error with an example of a record")
   func unsupportedFormat() throws {
     for text in ["{\"frage\": \"A?\"}", "question,answer\nA?,B\n"] {
       let found = try read(text)
       #expect(found.problems.count == 1)
       let text = found.problems.first?.description ?? ""
-      #expect(text.contains(#"{"image": "1.jpg", "conversations": ["#), "\(text)")
+      #expect(text.contains(#"{"image": "1.jpg", "question": "#), "\(text)")
     }
   }
 }

@@ -308,6 +308,18 @@ struct TaskSplitTests {
     #expect(split.validation.count { selected.contains($0.digest) } > 25)
   }
 
+  @Test("draws a larger validation set from the training images, if the earlier run has used all")
+  func enlargedWithoutUnusedImages() throws {
+    let before = try draw(request(names(0..<400))).split
+    try #require(before.validation.count == 100 && before.unused == 0)
+    var next = request(names(0..<400), requests: 0)
+    next.previous = before
+    next.validationSize = 150
+    let split = try draw(next, isAnswered: { _ in true }).split
+    #expect(split.validation.count == 150 && split.training.count == 250 && split.requests == 0)
+    #expect(Set(split.validation.map(\.digest)).isDisjoint(with: split.training.map(\.digest)))
+  }
+
   @Test("tells labels that have chosen its images from those of an earlier random sample")
   func chosenByLabels() throws {
     var corrected = request(names(0..<2_000), requests: 100)

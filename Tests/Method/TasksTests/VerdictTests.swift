@@ -100,7 +100,8 @@ struct VerdictTests {
         && found(errors: 4, of: 100).moreImages == nil)
     #expect(found(errors: 6, of: 100).outcome == .unknown)
     let more = try #require(found(errors: 6, of: 100).moreImages)
-    #expect((101...150).contains(more))
+    // 150 more would do for this student, but the next run's student widens the interval.
+    #expect((151...200).contains(more))
     #expect(
       found(errors: 12, of: 200).outcome == .unknown
         && found(errors: 15, of: 250).outcome == .goodEnough)

@@ -51,18 +51,29 @@ struct RunCommand: AsyncParsableCommand {
     try require("--threads", threads, in: 1...256)
   }
 
+  /// Requires either a config file, or options that describe the run.
+  private func requireOneSource(_ options: RunOptions) throws {
+    if config != nil {
+      if options == RunOptions(teacher: Teacher(""), images: "") { return }
+      throw ComdError.invalidInput(
+        "--config cannot be combined with --teacher, --images, --iterations or any other option "
+          + "that describes the run: set it in the config file")
+    }
+    guard others.resultsFrom == nil else { return }
+    switch (options.teacher.model.isEmpty, options.images.isEmpty) {
+    case (false, false): return
+    case (true, false): throw ComdError.invalidInput("--teacher is missing: pass a URL or a model")
+    case (false, true): throw ComdError.invalidInput("--images is missing: pass a folder of images")
+    case (true, true):
+      throw ComdError.invalidInput(
+        "pass either --config, or --teacher and --images. To resume a run or to change its "
+          + "--target, repeat its original command. See `comd run --help`")
+    }
+  }
+
   func run() async throws {
     let options = inPlaceOfSettings.options
-    if config == nil, others.resultsFrom == nil,
-      options.teacher.model.isEmpty || options.images.isEmpty
-    {
-      throw ValidationError("Pass either --config, or --teacher and --images.")
-    }
-    if config != nil, options != RunOptions(teacher: Teacher(""), images: "") {
-      throw ValidationError(
-        "--config cannot be combined with --teacher, --images, --iterations or any other option "
-          + "that describes the run: set it in the config file.")
-    }
+    try requireOneSource(options)
     let logFile = LogFile()
     let run = try Run(
       config.map { .config($0) } ?? .options(options), folder: folder,

@@ -44,13 +44,14 @@ struct PlanOptions: ParsableArguments {
   var target: Double?
   @Option(
     help: ArgumentHelp(
-      "How many images or instructions are kept out of training. For a task, the default is a "
-        + "quarter of the images, up to 200. Above 2,000 images, it is a tenth, up to 1,000.",
+      "How many images or instructions are held out for validation. With --prompt, the default is "
+        + "a quarter of the images, up to 200; above 2,000 images, it is a tenth, up to 1,000. "
+        + "Without --prompt, see docs/reference/open-ended.md.",
       valueName: "count"))
   var validationSize: Int?
   @Option(
     help: ArgumentHelp(
-      "How often the teacher is asked and the student is trained (default: 1; 4 with --preset "
+      "The number of rounds of asking the teacher and training (default: 1; 4 with --preset "
         + "paper, or for a classifier with many images). Without --prompt, 2 or more run the "
         + "competitive loop, in which the student's failures decide what is asked next.",
       valueName: "count"))
@@ -74,7 +75,10 @@ struct PlanOptions: ParsableArguments {
 /// The options of a run without `--prompt`.
 struct InstructionOptions: ParsableArguments {
   @Option(
-    help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
+    help: """
+      Example questions, as a JSON Lines file with the fields `image` and `question`, or in \
+      LLaVA's format. By default, the teacher writes the first questions.
+      """, completion: .file())
   var instructions: String?
   @Option(
     help: "Captioned images, for projector pretraining and for new instructions.",
@@ -82,7 +86,7 @@ struct InstructionOptions: ParsableArguments {
   var captions: String?
   @Option(
     help: ArgumentHelp(
-      "Instructions that the teacher generates per image (default: "
+      "Without --instructions: how many first questions the teacher writes for an image (default: "
         + "\(RunOptions.defaultInstructionsPerImage)).", valueName: "count"))
   var instructionsPerImage: Int?
   @Option(

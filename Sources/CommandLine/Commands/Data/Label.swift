@@ -9,21 +9,21 @@ import ComdTasks
 
 struct Label: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Label every image of a folder, at a certified agreement and with few requests.",
+    abstract: "Label a folder with few requests, and certify the agreement with the teacher.",
     usage: "comd label --teacher <teacher> --images <images> --prompt <prompt>\n"
       + "  --out <path> [<options>]",
     discussion: """
       A student learns the task from the teacher's answers for a few hundred images, and then \
       labels the whole folder. The teacher replaces the answers that are most \
       likely wrong, and checks a random sample, until the agreement holds at 90 % confidence. \
-      Every answer of the teacher is part of the output.
+      The output uses the teacher's answer whenever there is one.
 
       Rerun the same command after an interruption, after adding images, or with a higher limit or \
       target: stored answers are reused. If the budget runs out, the student labels the \
       remaining images, and the summary says which agreement is certified. See docs/labeling.md.
 
-      To add a class later, pass it in --choices, with a new --dir and --results-from the earlier \
-      run. The student is trained on the earlier answers where the new class is implausible.
+      To add a class later, add it to --choices, and pass a new --out and the earlier run's folder \
+      as --results-from. comd reuses an earlier answer if the image is unlikely to show that class.
 
       Example:
         comd label --teacher http://gpu-box:8000/v1 --images photos \\
@@ -68,11 +68,18 @@ struct Label: AsyncParsableCommand {
       "How iterations choose images: at random, or where the student is least sure (default for a "
         + "classifier: margin).", valueName: "rule"))
   var selection: SelectionRule?
+  // It exists so that the error can say what to do instead.
+  @Flag(help: .private) var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
   @OptionGroup var verbosity: Verbosity
 
   func validate() throws {
+    if preview {
+      throw ValidationError(
+        "To preview the teacher's answers, use `comd run --preview` with the same --teacher, "
+          + "--images, --prompt and --choices.")
+    }
     guard task.teacher != nil, task.images != nil, task.asked.prompt != nil else {
       throw ValidationError("Pass --teacher, --images and --prompt.")
     }
@@ -127,7 +134,7 @@ struct LabelingGoal: ParsableArguments {
   @Option(
     parsing: .unconditionalSingleValue,
     help: ArgumentHelp(
-      "The fraction of a rare class that has to be found. May be repeated.",
+      "The minimum recall of a class, such as glass=0.9. May be repeated.",
       valueName: "class=fraction"))
   var recall: [String] = []
   @Option(

@@ -5,7 +5,7 @@ import ComdTasks
 
 struct Predict: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Answer one prompt for images, or for every image of some folders.",
+    abstract: "Run a student or another model on image files or folders.",
     discussion: """
       Writes JSON Lines, CSV, or a folder for each class, and never changes the images. \
       After an interruption, or after adding images, \
@@ -39,7 +39,8 @@ struct Predict: AsyncParsableCommand {
       valueName: "path"))
   var out: String?
   @OptionGroup var output: FormatOption
-  @OptionGroup(title: "The task, unless the model has its own") var asked: TaskOptions
+  @OptionGroup(title: "Task (not needed for a student of `comd run --prompt`)") var asked:
+    TaskOptions
   @OptionGroup(title: "Images and answers") var answering: AnsweringOptions
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @Option(help: "Use this many worker processes on this machine, instead of this process.")
@@ -53,8 +54,8 @@ struct Predict: AsyncParsableCommand {
   @OptionGroup var computing: ComputeOptions
 
   func validate() throws {
-    if !Teacher(model).isEndpoint { try requireModel("the model", model) }
-    for path in images { try requireFile("the images", path) }
+    if !Teacher(model).isEndpoint { try requireModel("<model>", model) }
+    for path in images { try requireFile("<images>", path) }
     if let out {
       try validating { _ = try PredictionOutput(out, format: output.format) }
     } else {
@@ -108,7 +109,7 @@ struct Predict: AsyncParsableCommand {
       }
       let file = destination.predictions
       try await untilStopped {
-        _ = try await plan.predict(inputs, to: file, isTemporary: true, on: placement)
+        _ = try await plan.predict(inputs, to: file, isIntermediate: true, on: placement)
       }
       for line in try String(contentsOfFile: file, encoding: .utf8).split(separator: "\n") {
         printAnswer(String(line))

@@ -8,7 +8,7 @@ import ComdSettings
 struct ReviewCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "review",
-    abstract: "Decide in a browser who is right where student and teacher disagree.",
+    abstract: "Review the disagreements between a student and its teacher in a browser.",
     discussion: """
       The page shows one image at a time, with both answers but not whose they are. The images are \
       a random sample of those that the student was not trained on, so a few dozen decisions show \

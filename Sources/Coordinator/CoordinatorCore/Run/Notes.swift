@@ -174,7 +174,7 @@ public enum Departure: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     switch self {
-    case .goodbye: "said goodbye"
+    case .goodbye: "exited normally"
     case .silent(let silence): "silent for \(text(of: silence))"
     case .disconnected: "its connection ended and did not come back"
     case .replaced(let incarnation):

@@ -13,6 +13,9 @@ struct RateMeter: Sendable {
   private var latest = Moment.zero
   private var computedBefore: Int?
   private var arrays: Set<String> = []
+  /// The time until the first report includes loading the model. It is left out once there are this
+  /// many samples, so that the others span more than one batch.
+  private static let warmUpSamples = 8
   private static let samplesMax = 64
   private static let sampleEvery = Duration.seconds(1)
 
@@ -42,7 +45,8 @@ struct RateMeter: Sendable {
 
   /// Jobs per second; nil until some have ended.
   var perSecond: Double? {
-    guard let first = samples.first, let last = samples.last, last.settled > first.settled else {
+    let window = samples.dropFirst(samples.count >= Self.warmUpSamples ? 1 : 0)
+    guard let first = window.first, let last = window.last, last.settled > first.settled else {
       return nil
     }
     return Double(last.settled - first.settled) / (latest - first.at).inSeconds

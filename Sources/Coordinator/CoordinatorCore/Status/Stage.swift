@@ -58,6 +58,9 @@ extension StatusReport {
     guard let training = activeTraining else {
       let hasNoJobs = stage != nil && jobs.waiting + jobs.leased == 0
       guard let seconds = hasNoJobs ? 0 : etaSeconds else { return .atLeast(0) }
+      // The rate of the first few results says more about loading the model than about the others.
+      let isWarmingUp = stage.map { $0.done < min(16, $0.total / 10) } ?? false
+      if isWarmingUp, !hasNoJobs { return .atLeast(0) }
       return progress.endsPhase ? .measured(seconds) : .atLeast(seconds)
     }
     // The first epoch also computes the images' features, so it says little about the others.

@@ -28,8 +28,11 @@ extension SplitRequest {
     // A split that has a folder on both sides cannot be kept if folders are now to stay together.
     if grouping == .folder, earlier.mixesFolders { return false }
     // Further validation images would come from those that selection has left.
-    let isEnlarged = (validationSize ?? 0) > earlier.validation.count
-    return !(isEnlarged && earlier.hasSelectedImages == true)
+    let furtherImages = (validationSize ?? 0) - earlier.validation.count
+    if furtherImages > 0, earlier.hasSelectedImages == true { return false }
+    // A kept validation set can grow only by images that the earlier run has not used.
+    let unusedImages = names.count - earlier.evaluation.count - earlier.training.count
+    return furtherImages <= max(0, unusedImages)
   }
 }
 

@@ -97,13 +97,12 @@ extension TaskPlanner {
     let arguments = arguments(for: split)
     let steps = arguments.steps(samples: split.training.count)
     let stepsText = steps > 0 ? " (\(arguments.stopsEarly ? "up to " : "")\(steps) steps)" : ""
-    let labeledText = split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"
-    log.notice(
-      """
-      \(split.training.count) images for training\(stepsText), \(split.validation.count) for \
-      validation\(labeledText); the teacher gets \(split.requests) \
-      requests\(settings.isLabeling ? " at first" : "")
-      """)
+    var uses = ["\(split.training.count) images for training\(stepsText)"]
+    if !split.validation.isEmpty { uses.append("\(split.validation.count) for validation") }
+    if !split.labeled.isEmpty { uses.append("\(split.labeled.count) more to measure accuracy") }
+    let start = settings.isLabeling ? "starting with" : "using"
+    let requests = "which takes up to \(split.requests) teacher requests"
+    log.notice("\(start) \(uses.joined(separator: ", ")), \(requests)")
     if task.labels.isEmpty { return }
     let trainingLabels = split.training.count { $0.label != nil }
     let humanLabels = split.evaluation.count { $0.label?.isHuman == true }
@@ -155,9 +154,13 @@ extension TaskPlanner {
     guard split.validation.count < ConfidenceRecord.imagesNeeded(for: fallbackAgreement) else {
       return
     }
-    let remedy =
-      inheritsValidation
-      ? "they are the earlier run's; raise --validation-size" : remedy(for: split)
-    log.warning("\(split.validation.count) validation images give only a rough verdict: \(remedy)")
+    let count = split.validation.count
+    let remedy = inheritsValidation ? "raise --validation-size" : remedy(for: split)
+    if let size = settings.data.validationSize {
+      // A size that the user has chosen needs no comment.
+      if count < size { log.warning("only \(count) images can be used for validation: add images") }
+    } else {
+      log.warning("\(count) validation images give only a rough verdict: \(remedy)")
+    }
   }
 }

@@ -99,10 +99,12 @@ final class TaskPlanner {
         """)
     }
     if allowance.priorRequests > 0 {
-      let condition = settings.endpoints[.teacher] == nil ? "" : ", if it gives logprobs"
+      let condition = settings.endpoints[.teacher] == nil ? "" : "if the teacher returns logprobs, "
       log.notice(
-        "\(allowance.priorRequests) requests check if the teacher favors a choice\(condition)"
-      )
+        """
+        \(condition)\(allowance.priorRequests) extra requests will measure the teacher's bias \
+        toward some choices
+        """)
     }
     // `comd label` answers the excluded images, too.
     skipped = try folder.reportUnusedFiles(excluded: settings.isLabeling ? [] : drawn.excluded)
