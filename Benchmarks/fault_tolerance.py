@@ -54,12 +54,20 @@ STUDENT_WORKERS, STUDENT_SECONDS_MAX = 2, 170
 
 
 def cpu_seconds(folders):
-    """Adds up the CPU time of processes or threads, given their folders in /proc."""
-    ticks = 0
+    """Returns the CPU time of each process or thread that still exists, by its folder in /proc."""
+    seconds = {}
     for folder in folders:
-        user, system = (folder / "stat").read_text().rpartition(")")[2].split()[11:13]
-        ticks += int(user) + int(system)
-    return ticks / os.sysconf("SC_CLK_TCK")
+        with contextlib.suppress(OSError):
+            user, system = (folder / "stat").read_text().rpartition(")")[2].split()[11:13]
+            seconds[folder] = (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+    return seconds
+
+
+def cpu_seconds_between(before, after):
+    """Threads that have fetched the model end when idle. The busiest one has to remain."""
+    if max(before, key=before.get) not in after:
+        raise launcher.RunError("a measured process or thread has ended during the measurement")
+    return sum(after[folder] - before[folder] for folder in after)
 
 
 class Cluster(launcher.Run):
@@ -266,7 +274,7 @@ def measure_steps(cluster, is_done):
     steps = timeline.between(history.steps, start, end)
     if len(steps) < 2 or not history.computing:
         raise cluster.error("the logs show no step after the warm-up")
-    total, allreduce = (last - first for first, last in zip(before, after, strict=True))
+    total, allreduce = map(cpu_seconds_between, before, after)
     return {
         "measured_steps": len(steps) - 1,
         "tokens_per_step": steps[-1].tokens,

@@ -75,7 +75,7 @@ def main():
         capture(
             {
                 "preview": ((run.dir / "preview.html").as_uri(), "img", 680),
-                "verdict": ((run.dir / "report.html").as_uri(), "table", 620),
+                "verdict": ((run.dir / "report.html").as_uri(), "table", 710),
                 "dashboard": (f"http://127.0.0.1:{port}/", "canvas:visible", 1080),
             }
         )
