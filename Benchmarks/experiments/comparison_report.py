@@ -12,6 +12,13 @@ TOOLS = {
     "automl": ("AutoGluon, stopped at 6 min", "#009e73", "^"),
     "sft": ("TRL", "#cc79a7", "D"),
 }
+# By the processor's family, model and stepping.
+PROCESSORS = {"25/1/1": "Zen 3", "6/85/4": "Skylake"}
+
+
+def processor(result):
+    machine = result["machine"]
+    return PROCESSORS.get(machine["family"], machine["processor"])
 
 
 def scores(result):
@@ -45,8 +52,8 @@ def by_task(results):
 
 def table(results):
     head = ["task", "tool", "accuracy, %", "against comd", "exact match, %", "training, min"]
-    head += ["images/s", "GB to train", "GB to predict", "lines"]
-    rows = [head, ["---"] * 2 + ["---:"] * 8]
+    head += ["images/s", "GB to train", "GB to predict", "lines", "processor"]
+    rows = [head, ["---"] * 2 + ["---:"] * 8 + ["---"]]
     for task, (ours, *others) in by_task(results).items():
         for result in [ours, *others]:
             is_same = result["right"] == ours["right"]
@@ -60,6 +67,7 @@ def table(results):
                 f"{speed(result):.2g}" if speed(result) < 10 else f"{speed(result):.0f}",
                 *(f"{result[step]['peak_mb'] / 1000:.1f}" for step in ("training", "all_images")),
                 str(result["lines"]),
+                processor(result),
             ])  # fmt: skip
     return "".join("| " + " | ".join(row) + " |\n" for row in rows)
 
@@ -75,10 +83,14 @@ def plot(results, path):
     for panel, (task, own) in zip(panels[0], tasks.items(), strict=True):
         for result in own:
             name, color, marker = TOOLS[result["tool"]]
+            name += f" ({processor(result)})"
             point = speed(result), statistics.mean(scores(result))
             legend[name] = panel.scatter(*point, color=color, marker=marker, zorder=2)
+            # The probe's point may be just left of comd's, so their labels move apart.
+            is_crowded = result["tool"] == "comd" and point[0] < max(map(speed, own))
+            offset = (18, -3) if is_crowded else (0, -13)
             panel.annotate(
-                f"{point[1]:.1f}", point, (0, -13), textcoords="offset points", ha="center"
+                f"{point[1]:.1f}", point, offset, textcoords="offset points", ha="center"
             )
         title = "receipts (a small subset)" if task == "receipts" else task.replace("_", " ")
         panel.set(title=title, xlabel="images/s on two cores", ylim=(0, 106))
