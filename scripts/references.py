@@ -42,10 +42,11 @@ def command_blocks(command, name, described):
     yield f"{'###' if name.count(' ') > 1 else '##'} {name}"
     yield prose(command["abstract"])
     for paragraph in filter(None, command.get("discussion", "").split("\n\n")):
-        example = paragraph.removeprefix("Example:\n")
-        yield (
-            prose(paragraph) if example == paragraph else f"```sh\n{textwrap.dedent(example)}\n```"
-        )
+        introduction, indent, example = paragraph.partition("\n  ")
+        if introduction != "Example:":
+            yield prose(introduction)
+        if example:
+            yield f"```sh\n{textwrap.dedent(indent + example).strip()}\n```"
     by_command, groups, shared = {}, {}, {}
     for argument in manual.shown_arguments(command):
         text = manual.meaning(argument) + ("" if argument["isOptional"] else " Required.")

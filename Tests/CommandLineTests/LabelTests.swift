@@ -152,7 +152,8 @@ struct LabelTests {
     defer { person.cancel() }
     let summary = try await labeling.label(
       trainingOn: .tasks(1), predictingOn: .thisProcess, threads: 1)
-    #expect(summary.isCertified && summary.text(out: "").contains("the accuracy is at least"))
+    #expect(summary.isCertified)
+    #expect(summary.text(out: "", teacher: Teacher("human")).contains("the accuracy is at least"))
     #expect(
       try trial.text("human.jsonl") == trial.text("model.jsonl").replacing("teacher", with: "human")
     )

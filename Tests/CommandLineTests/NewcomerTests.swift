@@ -28,7 +28,7 @@ struct NewcomerTests {
 
     let advice = try #require(first.output.firstMatch(of: /`comd ([^`]* --validation-size (\d+))`/))
     let next = try await trial.comd(more: advice.1.split(separator: " ").map(String.init))
-    #expect(next.log.contains("up to 0 teacher requests"))
+    #expect(next.log.contains("takes no teacher requests"))
     #expect(try trial.report("first-next").verdict?.agreement.student.total == Int(advice.2))
   }
 

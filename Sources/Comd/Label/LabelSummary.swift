@@ -82,7 +82,8 @@ public struct LabelSummary: Codable, Sendable {
       + certificateSentences + [costSentence].compactMap(\.self)
   }
 
-  package func text(out: String) -> String {
+  /// - Parameter teacher: is named in the command for a review, unless its URL contains a secret.
+  package func text(out: String, teacher: Teacher) -> String {
     var lines = findings(out: out)
     if !classes.isEmpty {
       lines += ["", classTable]
@@ -92,9 +93,11 @@ public struct LabelSummary: Codable, Sendable {
     let folder = (student as NSString).deletingLastPathComponent
     lines += ["", "report: \(folder)/report.html", "student: \(student)"]
     if hasHumanTeacher != true {
+      let hasSecret = teacher.isEndpoint && !RedactedURL(teacher.model).secrets.isEmpty
+      let shownTeacher = hasSecret ? "URL" : shellWord(teacher.model)
       lines.append(
         "to review the student's disagreements with the teacher: comd review \(shellWord(folder)) "
-          + "--teacher URL_OR_MODEL")
+          + "--teacher \(shownTeacher)")
     }
     return lines.joined(separator: "\n")
   }

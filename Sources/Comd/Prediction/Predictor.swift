@@ -12,7 +12,7 @@ public struct Prediction: Hashable, Sendable {
 
   /// Why the teacher did not answer, although the student was unsure.
   public enum FallbackFailure: String, Sendable {
-    /// Its endpoint is away.
+    /// Its endpoint is unreachable.
     case unavailable
     /// It gave no valid answer about this image.
     case failed

@@ -1,6 +1,7 @@
 import ComdDomain
 import ComdEvaluation
 import ComdLocations
+import ComdRecipes
 import ComdTasks
 import Foundation
 package import ComdStore
@@ -43,7 +44,7 @@ func instructionResultText(_ report: RunReport) -> String {
   parts += (report.faultyWorkers ?? []).map(\.reason)
   let usage = report.student.map {
     "student: \($0.path)\n"
-      + "to use it: comd predict \(shellWord($0.path)) IMAGE --prompt QUESTION"
+      + "to use it: comd generate --model \(shellWord($0.path)) --image IMAGE --prompt QUESTION"
   }
   // The run has just printed its duration, which also includes choosing the resolution.
   let cost = costText(report, includesDuration: false)
@@ -79,7 +80,7 @@ extension InputTrial {
 /// Nil if nothing was skipped.
 func skippedText(_ report: RunReport) -> String? {
   guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
-  let lines = skipped.map { "  \(phaseTitle($0.phase)): \(reasonsText($0.reasons))" }
+  let lines = skipped.map { "  \($0.title): \(reasonsText($0.reasons))" }
   return "Skipped inputs, which the run's folder `skipped` lists:\n" + lines.joined(separator: "\n")
 }
 

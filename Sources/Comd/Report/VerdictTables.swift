@@ -114,7 +114,7 @@ extension Verdict {
     let ends = [share.interval.lowerBound, share.interval.upperBound].map {
       String(format: "%.0f", 100 * $0)
     }
-    return "\(percent(share.value)) (\(ends[0])–\(ends[1]))"
+    return "\(percent(share.value)) (\(ends[0]) to \(ends[1]))"
   }
 }
 

@@ -37,7 +37,8 @@ func report(
   }
   switch error {
   case let error as CommandExit:
-    log("comd: \(error.message)", .error)
+    let isFailure = error.status != .runFinished && error.status != .runStopped
+    log("comd: \(error.message)", isFailure ? .error : .info)
     return error.status
   case let error as SettingsError:
     log(error.description, .error)
@@ -54,7 +55,7 @@ func report(
     printFact(root.fullMessage(for: error))
     return .done
   case .validationFailure:
-    log(root.fullMessage(for: error), .error)
+    log("comd: " + root.fullMessage(for: error).trimmingPrefix("Error: "), .error)
     return .usage
   case _:
     let error = ComdError(error)

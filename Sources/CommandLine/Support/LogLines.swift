@@ -21,8 +21,7 @@ func makeLogger(_ label: String, file: LogFile? = nil, isVerbose: Bool = true) -
     if !isVerbose {
       if event.level < .notice { return }
       let plain = message.replacing(/#[0-9a-f]{12,16}\b/, with: "")
-      let level = event.level == .notice ? "" : "\(event.level): "
-      return liveLine.write("comd: \(level)\(plain)".printableLine)
+      return log("comd: \(plain)".printableLine, event.level)
     }
     if logsJSON {
       let object = LogObject(
@@ -92,8 +91,10 @@ struct LogObject: Codable {
 
 /// Formats a command's own message for standard error.
 func logLine(_ text: String, _ level: Logger.Level = .info) -> String {
-  // Text from a server or a file must not be able to forge log lines.
-  if !logsJSON { return text.hasPrefix("comd: ") ? text.replacing("\n", with: "\n  ") : text }
   let message = String(text.trimmingPrefix("comd: "))
-  return LogObject(level: level.rawValue, label: "comd", message: message).line
+  if logsJSON { return LogObject(level: level.rawValue, label: "comd", message: message).line }
+  guard text.hasPrefix("comd: ") else { return text }
+  let severity = level >= .warning ? "\(level): " : ""
+  // Text from a server or a file must not be able to forge log lines.
+  return "comd: " + severity + message.replacing("\n", with: "\n  ")
 }

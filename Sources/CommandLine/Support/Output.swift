@@ -20,7 +20,7 @@ func printExactly(_ text: String) {
 
 /// Writes a line about the command's progress to standard error.
 ///
-/// - Parameter level: shown only if the log is JSON.
+/// - Parameter level: a line that starts with `comd: ` says whether it is a warning or an error.
 package func log(_ line: String, _ level: Logger.Level = .info) {
   liveLine.write(logLine(line, level))
 }

@@ -131,7 +131,8 @@ extension StatusReport {
 /// The titles are padded, so that the lines of a run form a table.
 private func finishedBar(_ title: String, unit: String, count: Int, seconds: Double) -> String {
   let padding = String(repeating: " ", count: max(0, 31 - title.count))
-  return "\(title)\(padding)  \(bar(1))  \(count) \(unit) in \(clock(seconds))"
+  let noun = count == 1 && unit.hasSuffix("s") ? String(unit.dropLast()) : unit
+  return "\(title)\(padding)  \(bar(1))  \(count) \(noun) in \(clock(seconds))"
 }
 
 private func bar(_ share: Double) -> String {

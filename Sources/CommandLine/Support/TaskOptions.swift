@@ -45,7 +45,9 @@ struct AnsweringOptions: ParsableArguments {
       "Maximum number of tokens in an answer (for a task, default: \(ImageTask.defaultMaxTokens))."
   )
   var maxTokens: Int?
-  @Flag(inversion: .prefixedNo, help: "Correct the model's bias toward some of the choices.")
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Whether to correct the teacher's bias toward some choices, using its logprobs.")
   var calibration = true
   @Option(
     help: ArgumentHelp(

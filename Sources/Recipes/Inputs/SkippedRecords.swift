@@ -1,6 +1,7 @@
 import ComdCoordinatorRuntime
-import ComdStore
+package import ComdStore
 import ComdDatasets
+import ComdDomain
 import Foundation
 import Logging
 
@@ -53,12 +54,15 @@ extension SkippedRecords {
     let byReason = reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
       .map { "\($0.value) × \($0.key)" }.joined(separator: "; ")
     let isListed = count > Self.loggedMax ? " (\(byReason)); all are listed in \(path)" : ""
-    log.warning("\(phase): \(count) of \(total) records skipped\(isListed)")
+    log.warning("\(title): \(count) of \(total) records skipped\(isListed)")
     let most = max(10, Int(share * Double(total)))
     if count > most {
       throw PreparationError.tooManySkipped(self, total: total, most: most, list: path)
     }
   }
+
+  /// The name for messages. `phase` is also a file's name, so it has hyphens in place of spaces.
+  package var title: String { phaseTitle(phase.replacing("-", with: " ")) }
 
   /// The lists of a run, in the order of their names.
   static func all(in folder: RunFolder) -> [SkippedRecords] {

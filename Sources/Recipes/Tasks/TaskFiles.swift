@@ -40,7 +40,7 @@ extension TaskResults {
       guard let share else { return nil }
       let percents = [share.value, share.interval.lowerBound, share.interval.upperBound]
         .map { String(format: "%.1f", 100 * $0) }
-      return "| \(title) | \(percents[0]) % | \(percents[1])–\(percents[2]) | \(share.total) |"
+      return "| \(title) | \(percents[0]) % | \(percents[1]) to \(percents[2]) | \(share.total) |"
     }
     let measure = settings.hasHumanTeacher ? "Accuracy" : "Agreement with the teacher"
     var rows = [

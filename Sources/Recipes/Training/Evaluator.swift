@@ -173,7 +173,10 @@ final class Evaluator {
     let set = inputs.validationIndex
     let teacher = try run.store.results(of: .evaluation(.teacher, set: set, iteration: 0))
     let scored = try validation.score(replies, subject, iteration, teacher)
-    if let note = scored.note { inputs.log.notice("\(note)") }
+    if let note = scored.note {
+      // The verdict has this note too, but `comd label` prints no verdict.
+      inputs.log.log(level: inputs.settings.isLabeling ? .notice : .info, "\(note)")
+    }
     if let warning = scored.warning { inputs.log.warning("\(warning)") }
     let graded = (0..<validation.count).filter { scored.credits[$0] != nil }
     let total = graded.compactMap { scored.credits[$0] }.reduce(0, +)

@@ -29,7 +29,8 @@ struct RunCommand: AsyncParsableCommand {
       """)
 
   @Option(
-    help: "A config file, which replaces the options of all sections above.", completion: .file())
+    help: "A config file with all settings, instead of options such as --teacher and --images.",
+    completion: .file())
   var config: String?
   @OptionGroup var inPlaceOfSettings: SettingsFromOptions
   @Option(

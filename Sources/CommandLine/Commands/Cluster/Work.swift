@@ -24,7 +24,7 @@ struct Work: AsyncParsableCommand {
   var access: String
   @Option(
     name: .customLong("dir"),
-    help: ArgumentHelp("The folder for the worker's cache and spool.", valueName: "folder"))
+    help: ArgumentHelp("The folder for cached files and unsent results.", valueName: "folder"))
   var folder = "comd-worker"
   @Option(
     help: ArgumentHelp(

@@ -14,7 +14,7 @@ struct Evaluate: AsyncParsableCommand {
       JSON Lines with question and answer fields. Prompts and metrics are VLMEvalKit's, selected \
       by the model family and the table's file name; the output lists any difference. \
       Multiple-choice questions are scored twice: by the letter in the generated reply, and by \
-      the most likely letter. Each answer goes into a ledger when it arrives; after an \
+      the most likely letter. Each answer is saved as soon as it arrives; after an \
       interruption, rerun the same command to resume.
 
       --predictions scores existing answers: JSON Lines with id (or question_id) and answer (or \

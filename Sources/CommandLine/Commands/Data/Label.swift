@@ -117,7 +117,7 @@ struct Label: AsyncParsableCommand {
     if !summary.isCertified {
       log("comd: the target is not reached", .warning)
     }
-    try facts.show(summary, or: summary.text(out: out))
+    try facts.show(summary, or: summary.text(out: out, teacher: options.teacher))
   }
 }
 

@@ -49,7 +49,10 @@ struct Convert: ParsableCommand {
   var out: String
   @Option(help: "The dtype of the stored weights.")
   var precision = StoredAs.f32
-  @Option(help: "Limit images to this many pixels squared, but no less than one tile.")
+  @Option(
+    help: ArgumentHelp(
+      "Limit the model's input to the area of a square with this side. The minimum is one tile.",
+      valueName: "pixels"))
   var imageSide: Int?
 
   mutating func validate() throws {

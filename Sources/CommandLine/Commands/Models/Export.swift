@@ -17,10 +17,12 @@ struct Export: ParsableCommand {
       resizes and normalizes them. In Python, `comd.load` runs it without this program. See \
       docs/onnx.md.
 
-      With --dir, it works while the run is in progress. Once a training run has finished, its \
-      student is saved in the run's folder and needs no export. --model is the student that the \
-      run started from. With --peft, the student of a LoRA run, finished or not, is written as a \
-      PEFT adapter for that model; that of a finished task only with `finetune.save_bf16: false`.
+      With --dir, this command exports the latest checkpoint of a run that is still training. Pass \
+      the student that the run started from as --model. A finished run needs no export, because \
+      its student is saved in the run's folder.
+
+      With --peft, the student of a LoRA run is written as a PEFT adapter for --model. For a \
+      finished run with a prompt, that requires the setting `finetune.save_bf16: false`.
 
       Example:
         comd export runs/first/student --out student.onnx

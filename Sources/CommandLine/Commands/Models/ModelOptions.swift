@@ -14,7 +14,8 @@ package struct ComputeOptions: ParsableArguments {
   @Option(
     name: .customLong("precision"),
     help: ArgumentHelp(
-      "The precision of matrix multiplication; auto is the fastest of about equal accuracy.",
+      "The precision of matrix multiplication. `auto` chooses the fastest one that is about as "
+        + "accurate as f32.",
       valueName: "precision"))
   var requested = RequestedPrecision()
 

@@ -101,7 +101,9 @@ extension TaskPlanner {
     if !split.validation.isEmpty { uses.append("\(split.validation.count) for validation") }
     if !split.labeled.isEmpty { uses.append("\(split.labeled.count) more to measure accuracy") }
     let start = settings.isLabeling ? "starting with" : "using"
-    let requests = "which takes up to \(split.requests) teacher requests"
+    let requests =
+      split.requests == 0
+      ? "which takes no teacher requests" : "which takes up to \(split.requests) teacher requests"
     log.notice("\(start) \(uses.joined(separator: ", ")), \(requests)")
     if task.labels.isEmpty { return }
     let trainingLabels = split.training.count { $0.label != nil }

@@ -121,7 +121,8 @@ final class TaskPlanner {
     let calibrates = task.calibrates && task.definition.choices != nil && !settings.hasHumanTeacher
     let priorCount = calibrates ? priorImageCount : 0
     let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
-    let priorRequests = try priorImages.count { try !history.isInherited($0) }
+    let unansweredPriorImages = try priorImages.count { try !history.isInherited($0) }
+    let priorRequests = task.maxTeacherRequests == 0 ? 0 : unansweredPriorImages
 
     let wasted = try store.updateWastedRequests(for: history.teacherAndPrompt)
     if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
