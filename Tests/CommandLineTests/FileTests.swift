@@ -112,7 +112,7 @@ struct FileTests {
     #expect(shown.output.contains("1500 accepted in 1510 attempts"))
     #expect(shown.output.contains("counting_all"))
     let page = String(decoding: FileManager.default.contents(atPath: html) ?? Data(), as: UTF8.self)
-    #expect(page.contains("the run demo &lt;1&gt;</p>"))
+    #expect(page.contains("Run: demo &lt;1&gt;</p>"))
   }
 }
 

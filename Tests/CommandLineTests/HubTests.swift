@@ -215,8 +215,8 @@ struct HubTests {
     }
     let announced = await first.said().joined()
     #expect(await first.end().status == -SIGKILL)
-    #expect(
-      [" GB ", " GiB ", " takes roughly "].allSatisfy { announced.contains($0) }, "\(announced)")
+    #expect(announced.contains(" GB ") && announced.contains(" GiB "), "\(announced)")
+    #expect(!announced.contains("this run is long"))
     let second = try start()
     let said = await second.said()
     #expect(await second.end().status == 0, "\(said)")

@@ -118,7 +118,7 @@ final class InstructionRunTests {
     let chosen = try #require(measured.chosen)
     // A task would also try padding these images.
     #expect(measured.inputs.map(\.name).starts(with: ["16", "32"]))
-    #expect(first.log.contains("the student will use --resolution \(chosen.name);"))
+    #expect(first.log.contains("the student will use --resolution \(chosen.name)\n"))
     let processor = try ImageProcessor.find(in: trial.folder.path("run/student"))
     #expect(processor?.resize == .longestEdge(chosen.side))
     #expect(first.output.contains("set has 10 questions") && !first.output.contains("kernels"))

@@ -41,6 +41,7 @@ struct InstructionVerdictTextTests {
     let text = resultText(try report(questions(count, "color", learned: learned)))
     #expect(text.hasPrefix(expected))
     #expect(text.contains("worse") == expected.contains("worse"))
+    #expect(text.contains("What the student has learned") == expected.contains("improved"))
   }
 
   @Test("gives the agreement before and after, its interval, and the saved student's requests")
@@ -50,6 +51,17 @@ struct InstructionVerdictTextTests {
     #expect(text.contains("is 80.0 % (95 % interval 44 to 97), against 20.0 % before"))
     #expect(text.contains(/1 \(the saved student\) +1,500 +80 % \(44 to 97\)/), "\(text)")
     #expect(text.contains("10 questions about 10 held-out images"))
+  }
+
+  @Test("plots the interval that it states, which is not symmetric")
+  func errorBars() throws {
+    let asked = questions(8, "color", learned: true) + questions(2, "color", learned: false)
+    let verdict = try #require(try report(asked).instructionVerdict)
+    let page = verdict.html(image: { _ in nil })
+    let bar = try #require(page.firstMatch(of: /d="M624\.0 ([\d.]+)V([\d.]+)"/))
+    // The axis goes from 0 % at y = 264 to 100 % at y = 16.
+    let percentages = [bar.1, bar.2].compactMap { Double($0) }.map { (264 - $0) / 2.48 }
+    #expect(abs(percentages[0] - 44.4) < 1 && abs(percentages[1] - 97.4) < 1)
   }
 
   @Test("names a skill as worse only if its interval excludes 0")

@@ -26,7 +26,7 @@ extension TaskTrial {
       "--workers", "1", more: Self.task + more, status: status, reaction: reaction)
   }
 
-  fileprivate func summary(_ run: String) throws -> LabelSummary {
+  func summary(_ run: String) throws -> LabelSummary {
     try RunReport.decoder().decode(
       LabelSummary.self, from: Data(text(run + "/label/summary.json").utf8))
   }
@@ -102,7 +102,7 @@ struct LabelTests {
     let requests = next.log.firstMatch(of: /takes up to (\d+) teacher requests/).flatMap {
       Int($0.1)
     }
-    #expect(requests ?? .max <= 50)
+    #expect(next.log.contains("takes no teacher requests") || requests ?? .max <= 50)
     #expect(try trial.summary("b.run").certificates.map(\.isMet) == [true])
   }
 

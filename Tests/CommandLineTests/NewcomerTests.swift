@@ -20,6 +20,27 @@ struct NewcomerTests {
       "1", "--dir", trial.folder.path("first"), more: options)
   }
 
+  private func makeVerdict(teacher: [String], target: Double = 0.9, student: (Int) -> TaskAnswer)
+    throws -> Verdict
+  {
+    let task = ImageTask(prompt: "?", answer: .choice(try Choices(Set(teacher).sorted())))
+    let rows = teacher.enumerated().map { number, answer in
+      EvaluatedImage(
+        image: TaskSplit.Item(name: "\(number)", digest: Digest(words: (0, 0, 0, 0))),
+        isValidation: true, teacher: answer, untrained: nil, student: student(number))
+    }
+    return Verdict(task, rows, training: teacher + teacher + teacher, target: target)
+  }
+
+  @Test("reads in the headline why a student with a high agreement is rejected")
+  func missedClass() throws {
+    let answers = (0..<400).map { $0 < 10 ? "rare" : $0.isMultiple(of: 2) ? "a" : "b" }
+    let verdict = try makeVerdict(teacher: answers) { number in
+      TaskAnswer(text: number < 10 ? "a" : answers[number], confidence: 0.9)
+    }
+    #expect(verdict.headline.hasSuffix("not good enough, because it is unreliable on 'rare'."))
+  }
+
   @Test("gets a larger validation set from the command that an inconclusive verdict advises")
   func followsAdvice() async throws {
     let trial = try await TaskTrial(images: 400)
@@ -29,22 +50,72 @@ struct NewcomerTests {
     let advice = try #require(first.output.firstMatch(of: /`comd ([^`]* --validation-size (\d+))`/))
     let next = try await trial.comd(more: advice.1.split(separator: " ").map(String.init))
     #expect(next.log.contains("takes no teacher requests"))
-    #expect(try trial.report("first-next").verdict?.agreement.student.total == Int(advice.2))
+    let verdict = try trial.report("first-validated").verdict
+    #expect(verdict?.agreement.student.total == Int(advice.2))
   }
 
   @Test("is not advised to improve or review a student that has made no error")
   func flawlessStudent() throws {
-    let task = ImageTask(prompt: "?", answer: .choice(try Choices(["a", "b"])))
     let answers = (0..<100).map { $0.isMultiple(of: 2) ? "a" : "b" }
-    let rows = answers.enumerated().map { number, answer in
-      EvaluatedImage(
-        image: TaskSplit.Item(name: "\(number)", digest: Digest(words: (0, 0, 0, 0))),
-        isValidation: true, teacher: answer, untrained: nil,
-        student: TaskAnswer(text: answer, confidence: 0.9))
+    let verdict = try makeVerdict(teacher: answers, target: 0.97) { number in
+      TaskAnswer(text: answers[number], confidence: 0.9)
     }
-    let verdict = Verdict(task, rows, training: answers + answers + answers, target: 0.97)
     #expect(verdict.outcome == .unknown && verdict.advice[0].contains("--validation-size"))
     #expect(!verdict.advice.joined().contains(/larger --student|comd review|Add images/))
+  }
+
+  @Test("can preview labeling, pays for no answer twice, and can then get a verdict as advised")
+  func previewsLabeling() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let server = try ScriptedServer { _, _ in .json(completion("no")) }
+    defer { server.close() }
+    func questions() -> [String] { server.questions.filter { $0.contains("is there a circle") } }
+    let preview = try await trial.label(
+      "a.jsonl", "--teacher-model", "m", "--preview", teacher: server.url)
+    #expect(preview.output.contains("every image would need 300 requests"))
+    #expect(questions().count == 20)
+    #expect(!FileManager.default.fileExists(atPath: trial.folder.path("a.jsonl")))
+
+    let labeled = try await trial.label("a.jsonl", "--teacher-model", "m", teacher: server.url)
+    #expect(labeled.output.contains("a.run --teacher \(server.url)"))
+    let secret = Teacher("https://host/v1?key=abc123")
+    #expect(try !trial.summary("a.run").text(out: "", teacher: secret).contains("abc123"))
+
+    let advice = try #require(Verdict.noValidationSentence.firstMatch(of: /`comd (run .*)`/))
+    let values = [
+      "THIS_RUN": trial.folder.path("a.run"), "NEW_RUN": trial.folder.path("b"),
+      "TEACHER": server.url,
+    ]
+    let words = advice.1.split(separator: " ").map { values[String($0)] ?? String($0) }
+    let next = try await trial.comd(more: words + ["--teacher-model", "m"])
+    #expect(!next.log.contains("has no effect"))
+    let verdict = try #require(try trial.report("b").verdict)
+    #expect(verdict.hasValidationSet && verdict.classifier != nil)
+    #expect(Set(questions()).count == questions().count)
+
+    // Each suggestion can be tried after the others.
+    let folders = verdict.text.matches(of: /--dir (\S+)/).map { $0.1 }
+    #expect(folders.count > 1 && Set(folders).count == folders.count, "\(verdict.text)")
+  }
+
+  @Test("learns what a fallback costs at the target, if that is cheaper than at a higher agreement")
+  func fallbackAtTarget() throws {
+    let answers = (0..<400).map { $0.isMultiple(of: 2) ? "a" : "b" }
+    // The student is unsure of 20 errors, and sure of 20 others.
+    let text = try makeVerdict(teacher: answers) { number in
+      let guess = answers[number < 40 ? number + 1 : number]
+      return TaskAnswer(text: guess, confidence: number < 20 ? 0.3 : 0.9)
+    }.text
+    #expect(text.contains("5.0 % of the images: add `--fallback TEACHER --agreement 0.9`"))
+    #expect(text.contains("For 95.0 % agreement, it has to answer 100.0 %."))
+  }
+
+  @Test("is left with no dashboard process when a run has ended, not even a zombie")
+  func dashboardEnds() async throws {
+    let trial = try await TaskTrial(images: 400)
+    _ = try await classify(trial)
+    let process = try #require(trial.text("first/dashboard.json").firstMatch(of: /"process":(\d+)/))
+    #expect(!FileManager.default.fileExists(atPath: "/proc/\(process.1)"))
   }
 
   @Test("learns that a run was resumed, and that a folder has an unrelated run")
@@ -68,8 +139,8 @@ struct NewcomerTests {
     "is told how to correct a mistake, before any download or request",
     arguments: [
       (["run", "--images", "./data/images"], "--teacher is missing"),
+      (["run", "--imags"], "comd: error: Unknown option"),
       (["run", "--teacher", "localhost:8000", "--images", "./data/images"], "needs a full URL"),
-      (["label", "--preview", "--out", "./a.csv"], "use `comd run --preview`"),
       (
         [
           "run", "--teacher", Self.teacher, "--student", Self.teacher, "--images", "./data/images",

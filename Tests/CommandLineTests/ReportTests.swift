@@ -209,7 +209,7 @@ struct ReportTests {
   @Test("becomes one HTML file that is escaped, balanced and self-contained")
   func page() throws {
     let page = reportPage(report)
-    #expect(page.contains("the run demo &lt;1&gt;</p>"))
+    #expect(page.contains("Run: demo &lt;1&gt;</p>"))
     for external in ["http:", "https:", "src=", "url(", "<link", "<script"] {
       #expect(!page.contains(external), "\(external)")
     }
@@ -231,6 +231,6 @@ struct ReportTests {
     let report = try RunReport(
       json: Data("{ \"run\": \"x\", \"iterations\": [] }".utf8), path: "report.json")
     #expect(reportText(report) == "run x")
-    #expect(reportPage(report).contains("the run x</p>"))
+    #expect(reportPage(report).contains("Run: x</p>"))
   }
 }

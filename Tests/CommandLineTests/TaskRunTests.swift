@@ -259,7 +259,7 @@ struct TaskRunTests {
     #expect(measured.inputs.map(\.name).starts(with: ["16", "16:padded", "32", "32:padded"]))
     #expect(Set(measured.inputs.map(\.loss)).count == measured.inputs.count)
     #expect(
-      first.log.contains("the student will use --resolution \(chosen.name);")
+      first.log.contains("the student will use --resolution \(chosen.name)\n")
         && first.log.contains("Trying image resolution") && !log.contains("Trying image resolution")
     )
     #expect(output.contains("\(chosen.name) (chosen)") && output.contains("character error rate"))

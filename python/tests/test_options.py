@@ -28,7 +28,7 @@ class OptionTests(unittest.TestCase):
         for function, declaration, command, unavailable in [
             (comd.run, comd.RunOptions, "run", {"preview"}),
             (comd.preview, comd.RunOptions, "run", {"preview"}),
-            (comd.label, comd.LabelOptions, "label", set()),
+            (comd.label, comd.LabelOptions, "label", {"preview"}),
             (comd.predict, comd.PredictOptions, "predict", set()),
             (comd.load, comd.LoadOptions, "serve", {"stdio", "port", "host", "served_model_name"}),
         ]:

@@ -69,17 +69,19 @@ public struct LabelSummary: Codable, Sendable {
           + "`rejected`.")
     }
     if let first = skipped.problems.first {
-      sentences.append(
-        "\(grouped(skipped.images)) images could not be read, and have no line. The first: \(first)"
-      )
+      let introduction =
+        skipped.images == 1
+        ? "One unreadable image was skipped:"
+        : "\(grouped(skipped.images)) unreadable images were skipped. The first is"
+      sentences.append("\(introduction) \(first).")
     }
     return sentences
   }
 
   /// - Parameter out: the name of the output.
   func findings(out: String) -> [String] {
-    ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."] + caveats
-      + certificateSentences + [costSentence].compactMap(\.self)
+    ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."] + certificateSentences
+      + [costSentence].compactMap(\.self) + caveats
   }
 
   /// - Parameter teacher: is named in the command for a review, unless its URL contains a secret.

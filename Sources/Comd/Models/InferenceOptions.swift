@@ -42,10 +42,11 @@ public struct InferenceOptions: Hashable, Sendable {
     of path: String, validated: Precision? = nil, allows8Bit: Bool = true, _ reporter: Reporter
   ) -> Precision {
     guard let precision else {
-      let chosen = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
+      if let validated { return validated }
+      let chosen = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
       if chosen != .f32 {
         reporter.info(
-          "the numeric precision is \(chosen.rawValue); see --precision")
+          "using reduced precision (\(chosen.rawValue)) for speed; --precision f32 turns that off")
       }
       return chosen
     }

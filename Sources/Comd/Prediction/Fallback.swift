@@ -127,13 +127,17 @@ actor FallbackTeacher {
       requestsMax: fallback.maxRequests)
     var stored = try StoredAudit(
       initial, of: card, agreement: agreement, in: budget.ledger, reporter)
+    reporter.info(
+      """
+      for \(percent(agreement)) agreement, about \
+      \(percent(record.share(below: initial.threshold))) of the images go to the teacher. It also \
+      gets 3 to 10 % of the others as spot checks
+      """)
     // The task's file may be a stranger's.
     reporter.info(
       """
-      for \(percent(agreement)) agreement, the teacher gets about \
-      \(percent(record.share(below: initial.threshold))) of the images, and 3 % as a check, with \
-      the prompt \(shortened(task.prompt).debugDescription) and up to \(task.maxTokens) tokens; \
-      its answers are kept in \(fallback.answersFile)
+      the teacher's prompt is \(shortened(task.prompt).debugDescription). Its answers, of up to \
+      \(task.maxTokens) tokens, are saved in \(fallback.answersFile)
       """)
     func connect() throws -> TeacherConnection {
       try TeacherConnection(
@@ -273,8 +277,8 @@ actor FallbackTeacher {
     stored.save()
     if stored.earlierImages == 0, stored.images < 300 {
       reporter.info(
-        "the audit has seen only \(stored.images) images. It continues in later calls with the "
-          + "same --teacher-answers (\(kept.path))")
+        "\(stored.images) images are too few to verify the agreement. To continue the spot checks "
+          + "on other images, pass --teacher-answers \(kept.path)")
     }
     if unchecked > 0 {
       reporter.warning(
@@ -315,6 +319,6 @@ extension LedgerBackend {
     let tokens = grouped(usage.promptTokens + usage.replyTokens)
     let cost = price?.cost(of: usage).map { String(format: ", which cost %.2f", $0) } ?? ""
     reporter.info(
-      "\(ledger.path) has \(usage.requests) requests with \(tokens) tokens in all\(cost)")
+      "over all reruns, the teacher got \(usage.requests) requests with \(tokens) tokens\(cost)")
   }
 }

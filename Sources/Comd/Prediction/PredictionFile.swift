@@ -55,7 +55,8 @@ struct PredictionFile: Sendable {
     let changed = Set(settings.keys).union(before.keys).filter { before[$0] != settings[$0] }
       .sorted()
     guard changed.isEmpty else {
-      var problem = "\(path) was written with other settings (\(changed.joined(separator: ", ")))"
+      let differences = changed.joined(separator: ", ")
+      var problem = "\(path) was written with other settings (the difference: \(differences))"
       if let old = before[predictedFolderKey], let new = settings[predictedFolderKey], old != new {
         problem += ": its images are named by their paths below \(old), and these below \(new)"
       }

@@ -79,7 +79,7 @@ actor TaskModel {
   private func warnOfMissingProbabilities() {
     guard calibrates, task.choices != nil, !hasWarned else { return }
     hasWarned = true
-    reporter.warning(
+    reporter.info(
       """
       the endpoint does not return logprobs for every choice, so comd uses its answers without \
       calibration

@@ -5,8 +5,8 @@ import Foundation
 struct ChartLine {
   var name: String
   var points: [(x: Double, y: Double)]
-  /// The half-width of each point's confidence interval; empty if there are no intervals.
-  var margins: [Double] = []
+  /// Each point's confidence interval, which need not be symmetric; empty if there are none.
+  var intervals: [(lower: Double, upper: Double)] = []
 }
 
 /// Lines over counts as inline SVG; colors come from the page's classes `s0`, `s1`, ….
@@ -165,10 +165,10 @@ private struct ChartFrame {
           index % 8, place.0, place.1)
         body += "<title>\(escaped(line.name)): \(tick(point.y))</title></circle>"
       }
-      for (point, margin) in zip(line.points, line.margins) {
+      for (point, interval) in zip(line.points, line.intervals) {
         body += String(
           format: "<path class=\"line s%d\" d=\"M%.1f %.1fV%.1f\"/>", index % 8, x(point.x),
-          y(point.y - margin), y(point.y + margin))
+          y(interval.lower), y(interval.upper))
       }
     }
     return body

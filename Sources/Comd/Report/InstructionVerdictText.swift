@@ -8,11 +8,14 @@ extension InstructionVerdict {
   /// The report page has all examples, with their images.
   private static let examplesInTextMax = 3
 
+  /// Some answers always improve by chance, so they would suggest progress where there is none.
+  private var shownAsLearned: [Question] { overall.isBetter ? learned : [] }
+
   var text: String {
     let parts = [
       ([headline] + findings).joined(separator: "\n"),
       textTable(skillTable.header, skillTable.rows), textTable(curveTable.header, curveTable.rows),
-      examplesText("What the student has learned", learned),
+      examplesText("What the student has learned", shownAsLearned),
       examplesText("Where it still disagrees", failures), remarks.joined(separator: "\n"),
     ]
     return parts.filter { !$0.isEmpty }.joined(separator: "\n\n")
@@ -32,7 +35,7 @@ extension InstructionVerdict {
       }
       return "<h2>\(title)</h2><section class=\"cards\">\(cards.joined(separator: "\n"))</section>"
     }
-    let cards = Array(learned.prefix(2) + failures.prefix(1)).map { example in
+    let cards = (shownAsLearned.prefix(2) + failures).prefix(3).map { example in
       imageCard(
         example.images.first.flatMap(image), name: shortened(example.text),
         [
@@ -48,7 +51,7 @@ extension InstructionVerdict {
       \(overview.html)
       \(htmlTable("Agreement with the teacher, by skill", skillTable))
       <p>\(escaped(remarks.joined(separator: " ")))</p>
-      \(section("What the student has learned", learned))
+      \(section("What the student has learned", shownAsLearned))
       \(section("Where it still disagrees", failures))
       \(input.map { htmlTable("Image resolutions that were compared", $0.table) } ?? "")
       """
@@ -57,7 +60,7 @@ extension InstructionVerdict {
   private var headline: String {
     if overall.isBetter { return "The student has improved." }
     if overall.isWorse { return "The student has become worse: try a lower --learning-rate." }
-    return "Inconclusive: the change in the student's agreement may be due to chance."
+    return "Inconclusive: fine-tuning has made no clear difference."
   }
 
   private var findings: [String] {
@@ -68,7 +71,7 @@ extension InstructionVerdict {
     if !overall.isBetter, !overall.isWorse {
       sentences.append(
         "For a clearer result, add images and raise --max-teacher-requests, which gives more "
-          + "training and validation questions.")
+          + "training and validation questions. Give that run a new --dir.")
     }
     guard skills.count > 1 else { return sentences }
     let better = skills.filter(\.isBetter).map(\.name.printableLine)
@@ -81,7 +84,7 @@ extension InstructionVerdict {
   private var remarks: [String] {
     let about = images > 0 ? " about \(images) held-out images" : ""
     let generated =
-      augmentedQuestions > 0 ? " A model wrote \(augmentedQuestions) of the questions." : ""
+      augmentedQuestions > 0 ? " \(augmentedQuestions) of the questions were generated." : ""
     var sentences = [
       "The validation set has \(overall.questions) questions\(about)."
         + generated + " Parentheses give 95 % confidence intervals."
@@ -97,7 +100,7 @@ extension InstructionVerdict {
     if longAnswers > 0 {
       sentences.append(
         "\(longAnswers) of the teacher's answers are long. They are compared by their words "
-          + "(ROUGE-L), so a correct answer in other words gets little credit.")
+          + "(ROUGE-L), so a correct paraphrase gets little credit.")
     }
     if let withoutImages {
       sentences.append(
@@ -126,7 +129,7 @@ extension InstructionVerdict {
   private var chart: String {
     let line = ChartLine(
       name: "student", points: curve.map { (Double($0.requests), $0.agreement.value) },
-      margins: curve.map { ($0.agreement.upper - $0.agreement.lower) / 2 })
+      intervals: curve.map { ($0.agreement.lower, $0.agreement.upper) })
     return lineChart("Agreement by the number of requests", [line], top: 1, tick: wholePercent)
   }
 

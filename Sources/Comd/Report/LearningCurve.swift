@@ -32,7 +32,7 @@ struct LearningCurve {
     var lines = [
       ChartLine(
         name: "measured", points: points.map { (Double($0.answers), $0.evaluation.accuracy) },
-        margins: points.map { $0.evaluation.margin ?? 0 })
+        intervals: points.map { $0.evaluation.errorBar })
     ]
     if let forecast, let last = lines[0].points.last {
       lines.append(ChartLine(name: "extrapolated", points: [last, (2 * last.x, forecast)]))

@@ -30,7 +30,7 @@ func reportPage(
     isLong
     ? String(String.UnicodeScalarView(task.unicodeScalars.prefix(titleLengthMax))) + "…" : task
   let body = """
-    <p class="run">Report on the run \(escaped(report.run))</p>
+    <p class="run">Run: \(escaped(report.run))</p>
     <h1>\(escaped(title))</h1>
     \(isLong ? "<details><summary>The whole prompt</summary>\(escaped(task))</details>" : "")
     \(report.verdict?.html(labeling: labeling, image: image) ?? results)
@@ -128,7 +128,7 @@ private func charts(_ report: RunReport) -> [String] {
   let first = report.setsBesideVerdict.first
   let evaluations = first?.student ?? []
   var student = curve("student", evaluations.map { ($0, $1.accuracy) })
-  student.margins = evaluations.map { $0.evaluation.margin ?? 0 }
+  student.intervals = evaluations.map { $0.evaluation.errorBar }
   // The teacher is evaluated once.
   let teacher = (first?.baselines ?? []).filter { $0.subject == "teacher" }.map { teacher in
     ChartLine(name: "teacher", points: student.points.map { (x: $0.x, y: teacher.accuracy) })

@@ -81,7 +81,8 @@ extension InputTrial {
 func skippedText(_ report: RunReport) -> String? {
   guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
   let lines = skipped.map { "  \($0.title): \(reasonsText($0.reasons))" }
-  return "Skipped inputs, which the run's folder `skipped` lists:\n" + lines.joined(separator: "\n")
+  let heading = "Some inputs were skipped. They are listed in skipped/ in the run folder."
+  return ([heading] + lines).joined(separator: "\n")
 }
 
 /// A table for both the text and the HTML report.

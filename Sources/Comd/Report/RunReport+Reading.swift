@@ -5,13 +5,17 @@ import Foundation
 package import ComdStore
 
 extension RunReport.Evaluation {
+  /// The accuracy's 95 % confidence interval.
+  private var interval: ClosedRange<Double>? {
+    items.flatMap { confidenceInterval(correct: accuracy * Double($0), of: $0) }
+  }
+
   /// Half the width of the accuracy's 95 % confidence interval.
-  var margin: Double? {
-    items.flatMap { items in
-      confidenceInterval(correct: accuracy * Double(items), of: items).map {
-        ($0.upperBound - $0.lowerBound) / 2
-      }
-    }
+  var margin: Double? { interval.map { ($0.upperBound - $0.lowerBound) / 2 } }
+
+  /// The ends of that interval, for a chart. They coincide if the number of items is unknown.
+  var errorBar: (lower: Double, upper: Double) {
+    (interval?.lowerBound ?? accuracy, interval?.upperBound ?? accuracy)
   }
 }
 

@@ -14,7 +14,7 @@ extension Verdict {
   var advice: [String] {
     guard hasValidationSet else { return [] }
     if followsNames, restsOnAgreement, outcome == .unknown {
-      return ["To compare the student with the teacher, run `comd review` with the run's folder."]
+      return ["To compare the student with the teacher, run `comd review RUN_FOLDER`."]
     }
     if outcome == .goodEnough { return adviceOnTraining + adviceOnWeakClasses }
     // A student that reaches the target on the validation set mainly lacks evidence.
@@ -49,8 +49,9 @@ extension Verdict {
     }
     if let classifier, let frozen = agreement.untrained, frozen.count > agreement.student.count {
       all.append(
-        "The frozen encoder was better, with \(percent(frozen.value)): lower --learning-rate, or "
-          + "keep it with `\(classifier.rerun) --student \(shellWord(classifier.chosen.student))`")
+        "The student was better before its encoder was fine-tuned, with \(percent(frozen.value)). "
+          + "Try a lower --learning-rate, or use the frozen encoder: "
+          + "`\(classifier.rerun(as: "frozen")) --student \(shellWord(classifier.chosen.student))`")
     }
     var examples: [(name: String, count: Int)] = classes.map { ($0.name, $0.examples ?? 0) }
     for tag in tags ?? [] { examples.append((tag.name, tag.examples)) }
@@ -119,9 +120,9 @@ extension Verdict {
     if hasEnoughToLabel, hasDisagreements, hasHumanTeacher != true {
       all.append(
         "Where the two models disagree, the teacher may be the one that is wrong. Check those "
-          + "images with `comd review`. To measure both accuracies, fill in `label` in the "
-          + "first \(Self.labelsMin) or more rows of the run's review.csv, and pass it as --labels."
-      )
+          + "images with `comd review RUN_FOLDER`. To measure both accuracies, fill in `label` in "
+          + "the first \(Self.labelsMin) or more rows of the run's review.csv, and pass it as "
+          + "--labels.")
     }
     return all
   }
@@ -133,27 +134,34 @@ extension Verdict {
       return "For a clearer verdict, give the next run \(option)\(limit)."
     }
     return "For a clearer verdict, use more of the answered images for validation: "
-      + "`\(classifier.rerun) \(option)`"
+      + "`\(classifier.rerun(as: "validated")) \(option)`"
   }
 
   /// The commands for other students on the same answers, the cheapest first.
   private func nextStudents(after classifier: ClassifierReport) -> [String] {
     var all: [String] = []
     if !classifier.isAutomatic {
-      all.append("Let comd choose the encoder: `\(classifier.rerun) --student auto`")
+      all.append("Let comd choose the encoder: `\(classifier.rerun(as: "auto")) --student auto`")
     }
     if !classifier.isFineTuned {
       let precision = fastestPrecision(allows8Bit: false)
       let seconds = classifier.fineTuningOperations / operationsPerSecond(precision)
       all.append(
         "Fine-tune the encoder, which takes roughly \(clock(seconds)) on this machine: "
-          + "`\(classifier.rerun) --student \(shellWord(classifier.chosen.student)) "
-          + "--finetune-encoder`"
+          + "`\(classifier.rerun(as: "finetuned")) "
+          + "--student \(shellWord(classifier.chosen.student)) --finetune-encoder`"
       )
     }
     return all + [
       "If the answer has to be read or counted, try a vision-language model, which is slower: "
-        + "`\(classifier.rerun) --student \(TaskSettings.defaultStudent)`"
+        + "`\(classifier.rerun(as: "vlm")) --student \(TaskSettings.defaultStudent)`"
     ]
+  }
+}
+
+extension ClassifierReport {
+  /// `rerun` with another suffix for its folder, so that the user can try several suggestions.
+  fileprivate func rerun(as suffix: String) -> String {
+    rerun.replacing(/next(?='?$)/, with: suffix)
   }
 }

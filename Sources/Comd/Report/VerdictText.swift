@@ -46,9 +46,16 @@ extension Verdict {
     case .goodEnough: "The student is good enough to replace the teacher."
     case .needsFallback:
       "The student needs a fallback: the teacher has to answer its least confident images."
-    case .notGoodEnough: "The student is not good enough."
+    case .notGoodEnough: "The student is not good enough\(weakClassClause)."
     case .unknown: "Inconclusive: the student may or may not be good enough."
     }
+  }
+
+  /// A student may be rejected for one class, although the next lines show a high agreement.
+  private var weakClassClause: String {
+    guard !restsOnReview, agreement.student.value >= agreementMin, let weak = weakClasses?.first
+    else { return "" }
+    return ", because it is unreliable on '\(shortened(weak.name))'"
   }
 
   var reasons: [String] {
@@ -97,17 +104,27 @@ extension Verdict {
         "For an accuracy of \(percent(assessedFallbackAgreement)), check the \(percent(share)) of "
           + "its answers that have the lowest confidence.")
     } else if let share = fallbackShare, share > 0 {
-      let assessed = assessedFallbackAgreement
-      let option = assessed == Self.fallbackAgreement ? "" : " with --agreement \(assessed)"
-      all.append(
-        "To reach \(percent(assessed)) agreement, `comd predict --fallback`\(option) sends "
-          + "\(percent(share)) of the images to the teacher."
-      )
+      all += fallbackSentences(share: share)
       if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
         all.append("A fallback may lower the accuracy, because the teacher is the weaker model.")
       }
     }
     return all
+  }
+
+  /// - Parameter share: the fraction of the images for `assessedFallbackAgreement`.
+  private func fallbackSentences(share: Double) -> [String] {
+    func sentence(agreement: Double, share: Double) -> String {
+      "To reach \(percent(agreement)) agreement, the teacher has to answer \(percent(share)) of "
+        + "the images: add `--fallback TEACHER --agreement \(agreement)` to `comd predict`."
+    }
+    guard outcome != .goodEnough, let atTarget = fallbackShareAtTarget, atTarget > 0,
+      atTarget < share
+    else { return [sentence(agreement: assessedFallbackAgreement, share: share)] }
+    return [
+      sentence(agreement: agreementMin, share: atTarget),
+      "For \(percent(assessedFallbackAgreement)) agreement, it has to answer \(percent(share)).",
+    ]
   }
 
   private var agreementSentences: [String] {

@@ -197,14 +197,15 @@ package actor ReviewSession {
     var verdict = report.verdict
     verdict?.setReview(begunReview)
     var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
+    if state.decisions.isEmpty, begunReview == nil { lines = ["No image has been reviewed yet."] }
     if hasFavoredNames {
-      lines.insert("The class names were right more often than the teacher.", at: 0)
+      lines.insert("The zero-shot classifier was right more often than the teacher.", at: 0)
     }
     lines += secondOpinion?.sentences ?? []
     if review.better == nil, !mayDraw, open().isEmpty {
       lines.append(
-        "For a larger sample, rerun with --teacher, or with a higher --max-teacher-requests."
-      )
+        "To review more images, rerun the command. New images need --teacher, and count toward "
+          + "--max-teacher-requests.")
     }
     if state.decisions.contains(where: { $0.label != nil }) {
       lines.append(

@@ -22,7 +22,7 @@ struct InputChoice: Sendable {
     var size: ImageProcessor.Size
 
     /// The prompt is assumed to have 20 tokens, and the answer one token for three bytes.
-    var shape: SampleShape { SampleShape(size: size, textTokens: 20 + answer.utf8.count / 3) }
+    var textTokens: Int { 20 + answer.utf8.count / 3 }
   }
 
   struct Examples: Sendable {
@@ -310,7 +310,7 @@ extension InputChoice {
   /// The cost of a forward pass with this image processor.
   private func meanGigaflops(of examples: [Example], _ processor: ImageProcessor) -> Double {
     let model = ModelOutline(outline.config, processor)
-    let operations = examples.map { model.cost(of: $0.size).forward(tokens: $0.shape.textTokens) }
+    let operations = examples.map { model.cost(of: $0.size).forward(tokens: $0.textTokens) }
     return operations.reduce(0, +) / 1e9 / Double(examples.count)
   }
 

@@ -93,7 +93,7 @@ private struct Preview: Sendable {
     do {
       try compareWithClassNames(&findings)
     } catch  where !Task.isCancelled {
-      reporter.warning("the answers are not compared with the class names: \(error)")
+      reporter.warning("the zero-shot classifier gives no second opinion: \(error)")
     }
     let path = runFolder + "/preview.html"
     try write(Data(page(findings).utf8), toFile: path)
@@ -133,12 +133,15 @@ private struct Preview: Sendable {
       let classifier = try ZeroShotClassifier(settings, fetch: { try $0.download(reporter) })
     else { return }
     var compared: [Int: SecondOpinion.Answers] = [:]
+    let progress = reporter.progress("getting a second opinion", unit: "images", total: shown.count)
     for (row, item) in shown.enumerated() {
       try Task.checkCancellation()
+      progress.update(row)
       guard let teacher = findings.answers[row].answer.flatMap(heads.classes) else { continue }
       let names = try classifier.classes(of: stored.image(item))
       compared[row] = SecondOpinion.Answers(teacher: teacher, names: names)
     }
+    progress.finish(shown.count)
     let opinion = SecondOpinion(on: Array(compared.values), heads, subject: stored.teacher)
     findings.secondOpinion = opinion
     for (row, answers) in compared {
@@ -149,7 +152,9 @@ private struct Preview: Sendable {
   /// Extrapolates from the preview's requests to those of the whole run.
   private func forecast(_ answers: [Findings.Answer], timing: TeacherTiming) throws -> Findings {
     let split = stored.split
-    var findings = Findings(answers: answers, teacherRequests: split.requests)
+    // Labeling learns only from its first student how many requests it can save.
+    let requests = settings.isLabeling ? split.images : split.requests
+    var findings = Findings(answers: answers, teacherRequests: requests)
     findings.studentSeconds = try? TaskForecast(settings, split).studentSeconds()
     try findings.extrapolate(timing, stored.budget.ledger, settings)
     return findings

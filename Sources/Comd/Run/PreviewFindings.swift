@@ -9,7 +9,7 @@ import Foundation
 
 // What the previews of a task and of a run with instructions share.
 
-/// What `comd run --preview --json` prints.
+/// What `--preview --json` prints.
 struct PreviewFindings: Encodable {
   struct Answer: Encodable {
     var image: String
@@ -29,6 +29,7 @@ struct PreviewFindings: Encodable {
   private static let tokensMax: Double = 1e18
 
   var answers: [Answer]
+  /// For `comd label`, this and the other forecasts for the teacher are for all images.
   var teacherRequests: Int
   /// Absent if all answers were stored already.
   var teacherSeconds: Double?
@@ -60,19 +61,29 @@ struct PreviewFindings: Encodable {
 
   /// The forecast for the teacher, and that for the student if there is one.
   func sentences(_ settings: RunSettings) -> [String] {
-    var teacher = "The run sends the teacher up to \(teacherRequests) requests"
-    if let teacherSeconds { teacher += ", which take about \(clock(teacherSeconds))" }
-    if let teacherTokens { teacher += " and \(grouped(teacherTokens)) tokens" }
-    if let cost = teacherCost {
-      teacher += String(format: ", and cost about %.2f", cost)
-      if let budget = settings.budget, cost > budget {
-        teacher += ", which is over the budget: raise it, or lower --max-teacher-requests"
-      }
-    } else if teacherTokens != nil {
-      teacher += ". To estimate their cost, pass --teacher-price"
+    var lines = [teacherSentence(settings)]
+    if settings.isLabeling {
+      lines.append("Labeling usually takes far fewer requests, and soon estimates how many.")
+    } else if let teacherCost, let budget = settings.budget, teacherCost > budget {
+      lines.append("That is over the budget: raise it, or lower --max-teacher-requests.")
     }
-    guard let seconds = studentSeconds else { return [teacher + "."] }
-    return [teacher + ".", "Training the student takes roughly \(clock(seconds)) on this machine."]
+    if let studentSeconds {
+      let work = settings.isLabeling ? "Training and running" : "Training"
+      lines.append("\(work) the student takes roughly \(clock(studentSeconds)) on this machine.")
+    }
+    return lines
+  }
+
+  private func teacherSentence(_ settings: RunSettings) -> String {
+    var text =
+      settings.isLabeling
+      ? "Asking the teacher about every image would need \(teacherRequests) requests"
+      : "The run sends the teacher up to \(teacherRequests) requests"
+    if let teacherSeconds { text += ", which take about \(clock(teacherSeconds))" }
+    guard let teacherTokens else { return text + "." }
+    text += ". They use about \(grouped(teacherTokens)) tokens"
+    guard let teacherCost else { return text + ". To estimate their cost, pass --teacher-price." }
+    return text + String(format: ", and cost about %.2f.", teacherCost)
   }
 
   private func tokensOfRun(perRequest meanTokens: Double) -> Int {

@@ -1,4 +1,3 @@
-import ComdCoordinatorCore
 import ComdDomain
 import ComdRecipes
 import ComdSettings
@@ -28,9 +27,7 @@ extension Run {
       defer { preview.close() }
       examples = try await choice.examples(of: task, from: preview)
     }
-    return try applying(choice.trial(on: examples), of: choice) {
-      try TaskForecast($0, preview.split, like: examples.first.map(\.shape)).studentSeconds()
-    }
+    return try applying(choice.trial(on: examples), of: choice)
   }
 
   /// Only the side is chosen. Trimming and padding would change the positions and sizes that
@@ -47,15 +44,10 @@ extension Run {
     } catch let shortage as MemoryShortage {
       reporter.warning("the teacher cannot be loaded here: \(shortage)")
     }
-    return try applying(choice.trial(on: choice.examples(from: answered)), of: choice) {
-      try RunForecast($0, preview, examples: answered).totalSeconds
-    }
+    return try applying(choice.trial(on: choice.examples(from: answered)), of: choice)
   }
 
-  /// - Parameter forecast: the student's time with the given settings, in seconds.
-  private func applying(
-    _ trial: InputTrial, of choice: InputChoice, forecast: (RunSettings) throws -> Double
-  ) throws -> Run {
+  private func applying(_ trial: InputTrial, of choice: InputChoice) throws -> Run {
     let resolution = trial.chosen?.resolution ?? choice.unmeasuredResolution
     var run = self
     // The preview has imported the earlier run's results.
@@ -66,15 +58,7 @@ extension Run {
     try store.setFact(RunSettings.resolutionFact, resolution.description)
     try store.setValue(inputTrialFact, trial)
     try run.settings.applyStudentResolution(in: store)
-
-    // Forecasts start from the peak FLOP/s of one core, which two hyperthreads do not double.
-    let slowdown = trial.slowdown(from: operationsPerSecond(choice.precision))
-    let seconds = try slowdown * forecast(run.settings)
-    reporter.info(
-      """
-      the student will use --resolution \(resolution); training and validation will take about \
-      \(clock(seconds))
-      """)
+    reporter.info("the student will use --resolution \(resolution)")
     return run
   }
 

@@ -151,11 +151,15 @@ struct RunForecast {
 
 extension RunForecast {
   private static let bytesPerGiB: Double = 0x1p30
+  /// The progress bar and the preview have better estimates. Before the download, it only matters
+  /// whether the run will be long.
+  private static let longRunSeconds: Double = 3_600
 
   /// The forecast as lines for the user.
   func sentences() throws -> [String] {
     let memoryGiB = Double(try peakWorkerBytes()) / Self.bytesPerGiB
-    var lines = ["each worker will need up to \(short(memoryGiB)) GiB of memory", timeSentence]
+    var lines = ["each worker will need up to \(short(memoryGiB)) GiB of memory"]
+    if totalSeconds >= Self.longRunSeconds { lines.append(timeSentence) }
     if let advice = imageSizeAdvice { lines.append(advice) }
     return lines
   }
@@ -163,8 +167,8 @@ extension RunForecast {
   private var timeSentence: String {
     let iterations =
       instructionCounts.count == 1 ? "one iteration" : "\(instructionCounts.count) iterations"
-    return "a run with \(instructionCounts.last ?? 0) instructions in \(iterations) takes roughly "
-      + "\(clock(totalSeconds)) on this machine"
+    return "this run is long: \(instructionCounts.last ?? 0) typical instructions in \(iterations) "
+      + "take roughly \(clock(totalSeconds)) on this machine"
   }
 
   private var imageSizeAdvice: String? {

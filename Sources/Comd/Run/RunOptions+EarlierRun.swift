@@ -1,3 +1,4 @@
+import ComdDistillation
 import ComdDomain
 import ComdLocations
 import ComdRecipes
@@ -42,6 +43,12 @@ extension RunOptions {
     settings.coordinator = CoordinatorSettings()
     // The earlier run's validation set is kept, whatever its size.
     settings.data.validationSize = nil
+    if settings.isLabeling, goal == .student, maxTeacherRequests ?? 0 > 0 {
+      // The many small iterations of labeling do not suit a run with a verdict. A run without
+      // requests keeps them, because only active learning works without a validation set.
+      settings.method.iterations = 1
+      settings.method.selection = .random
+    }
 
     var keptPaths = task.labels
     if images.isEmpty {

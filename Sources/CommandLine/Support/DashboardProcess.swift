@@ -21,9 +21,13 @@ func withDashboard<Result: Sendable>(
     let options =
       ["--dir", run.folder, "--listen", endpoint.authority, "--exit-with", "\(getpid())"]
       + (allowsOtherPort ? ["--allow-other-port"] : [])
-    let page = Task { try await keepDashboard(options) }
-    defer { page.cancel() }
-    return try await work()
+    // The group waits for the process to exit. Otherwise it could remain as a zombie, which
+    // `comd dashboard` would take for a running server.
+    return try await withThrowingTaskGroup(of: Void.self) { group in
+      group.addTask { try await keepDashboard(options) }
+      defer { group.cancelAll() }
+      return try await work()
+    }
   }
 }
 

@@ -83,8 +83,9 @@ struct StudentOptions: ParsableArguments {
   var resolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
-      "The peak learning rate of fine-tuning. With --prompt, the default is 1e-3 (5e-5 without "
-        + "LoRA, and 3e-5 for a classifier). Without --prompt, it is 5e-4 (2e-5 without LoRA).",
+      "The peak learning rate of fine-tuning (default: 3e-5 for a classifier's encoder; for a VLM "
+        + "with LoRA, 1e-3 on one prompt and 5e-4 on open-ended instructions; without LoRA, 5e-5 "
+        + "and 2e-5).",
       valueName: "rate"))
   var learningRate: Double?
   @Option(

@@ -172,7 +172,7 @@ struct FallbackOptions: ParsableArguments {
   var teacherAnswers: String?
   @Option(
     help: ArgumentHelp(
-      "The request limit for an endpoint, over all reruns (default for `comd serve`: "
+      "The request limit for an endpoint, over all reruns (default: no limit; for `comd serve`, "
         + "\(Serve.defaultMaxTeacherRequests)).", valueName: "count"))
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions

@@ -134,7 +134,7 @@ package final class FileDigestCache: Sendable {
           reason: "it is \(image.width)×\(image.height) pixels, too narrow; crop it")
         : .size(width: image.width, height: image.height)
     } catch {
-      entry.image = .unreadable(reason: "\(error.problem); \(error.remedy)")
+      entry.image = .unreadable(reason: "it \(error.problem); \(error.remedy)")
     }
     return entry
   }

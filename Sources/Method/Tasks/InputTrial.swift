@@ -64,13 +64,6 @@ public struct InputTrial: Codable, Equatable, Sendable {
     if input.loss.isFinite { inputs.append(input) }
   }
 
-  /// How many times longer the trial took than `rate`, in FLOP/s, predicts; at least 1.
-  public func slowdown(from rate: Double) -> Double {
-    let all = inputs + (trimming ?? [])
-    let predicted = all.reduce(0) { $0 + 1e9 * $1.gigaflops * Double($1.losses.count) } / rate
-    return predicted > 0 ? max(1, all.compactMap(\.seconds).reduce(0, +) / predicted) : 1
-  }
-
   /// Only if it helps: other programs do not trim, and a position or a size may be the question.
   public var needsTrimming: Bool {
     guard let plain = trimming?.first, let trimmed = trimming?.last else { return false }

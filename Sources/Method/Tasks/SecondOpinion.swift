@@ -136,7 +136,8 @@ public struct SecondOpinion: Codable, Equatable, Sendable {
     } else if !isDecided {
       all.append(
         "That is common with technical class names, but it can also mean that the teacher is weak. "
-          + "To find out after the run, check up to \(Self.decisionsMax) images in `comd review`.")
+          + "To find out after the run, check up to \(Self.decisionsMax) images with "
+          + "`comd review RUN_FOLDER`.")
     } else if favorsNames {
       all.append(
         "To train a student on the zero-shot answers, pass this run to `comd run --results-from`.")
@@ -165,6 +166,7 @@ extension Verdict {
     outcome = .unknown
     moreImages = nil
     fallbackShare = nil
+    fallbackShareAtTarget = nil
     reservations = doubts
     weakClasses = nil
   }

@@ -183,6 +183,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// The fraction of the validation set that a fallback sends to the teacher; absent if the set is
   /// too small to choose a threshold.
   public var fallbackShare: Double?
+  /// The same fraction for a fallback that only has to reach the target.
+  public var fallbackShareAtTarget: Double?
   /// A few disagreements with the teacher, beginning with those of which the student is most
   /// confident.
   public var disagreements: [Disagreement]
@@ -259,6 +261,7 @@ extension Verdict {
     let record = task.confidenceRecord(answers, students: students)
     let threshold = record.threshold(for: assessedFallbackAgreement)
     fallbackShare = threshold.map(record.share)
+    fallbackShareAtTarget = record.threshold(for: agreementMin).map(record.share)
     let answerClasses = AnswerClasses(task)
     tags = nilIfEmpty(answerClasses.measureTags(rows, training: training))
     untrainedClasses = nilIfEmpty(answerClasses.absent(from: training))

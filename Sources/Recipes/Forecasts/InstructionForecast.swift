@@ -20,7 +20,7 @@ extension InstructionData {
     let perImage = images > 0 ? max(1, first.count / images) : 1
     var shape = SampleShape.typical
     shape.textTokens *= perImage
-    let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: [shape])
+    let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: shape)
     /// The student's time for these numbers of instructions.
     func seconds(new: Int = 0, answered: Int = 0, trained: Int = 0) -> Double? {
       guard let student else { return nil }

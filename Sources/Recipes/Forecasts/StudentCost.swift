@@ -16,14 +16,11 @@ struct StudentCost {
   /// For one training sample in one epoch.
   let perSample: Double
 
-  /// - Parameter shapes: those of typical samples; at least one.
-  init(_ settings: RunSettings, like shapes: [SampleShape]) throws {
-    let outline = try outlineForForecast(settings)
-    func mean(_ flops: (SampleShape) -> Double) -> Double {
-      shapes.map(flops).reduce(0, +) / Double(shapes.count)
-    }
-    let tower = mean { outline.cost(of: $0.size).tower }
-    let decoder = mean { outline.cost(of: $0.size).decoder(tokens: $0.textTokens) }
+  /// - Parameter shape: the shape of a typical sample.
+  init(_ settings: RunSettings, like shape: SampleShape) throws {
+    let cost = try outlineForForecast(settings).cost(of: shape.size)
+    let tower = cost.tower
+    let decoder = cost.decoder(tokens: shape.textTokens)
     let precision = settings.models.student.precision
     let towerPerPass = settings.finetune.trained == .all ? tower : 0
     let decoderPasses = Double(TrainingPasses.ofDecoder(settings))

@@ -13,13 +13,10 @@ import ComdTransformer
 package struct TaskForecast {
   private let settings: RunSettings
   private let split: TaskSplit
-  private let shapes: [SampleShape]
 
-  /// - Parameter shapes: the shapes of typical samples, if they are known.
-  package init(_ settings: RunSettings, _ split: TaskSplit, like shapes: [SampleShape] = []) {
+  package init(_ settings: RunSettings, _ split: TaskSplit) {
     self.settings = settings
     self.split = split
-    self.shapes = shapes.isEmpty ? [.typical] : shapes
   }
 
   /// Roughly how long this machine takes to train and validate the student, in seconds.
@@ -30,7 +27,7 @@ package struct TaskForecast {
   /// - Throws: if the student's config cannot be read.
   func phases() throws -> [PhaseForecast] {
     if let classifier = settings.classifier { return try phases(of: classifier) }
-    return phases(of: try StudentCost(settings, like: shapes))
+    return phases(of: try StudentCost(settings, like: .typical))
   }
 
   private var candidates: Int { split.candidates?.count ?? 0 }

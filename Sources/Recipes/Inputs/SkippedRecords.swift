@@ -50,7 +50,7 @@ extension SkippedRecords {
     try FileManager.default.createDirectory(
       atPath: folder.skipped, withIntermediateDirectories: true)
     try RunReport.encoder().write(self, toFile: path)
-    for record in records.prefix(Self.loggedMax) { log.warning("skipped: \(record)") }
+    for record in records.prefix(Self.loggedMax) { log.warning("skipped an input: \(record)") }
     let byReason = reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
       .map { "\($0.value) × \($0.key)" }.joined(separator: "; ")
     let isListed = count > Self.loggedMax ? " (\(byReason)); all are listed in \(path)" : ""

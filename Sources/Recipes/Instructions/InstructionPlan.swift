@@ -63,6 +63,9 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
 }
 
 extension Preparation {
+  /// With this many questions, the 95 % interval of the agreement is about 20 points wide.
+  private static let fewValidationQuestions = 100
+
   /// Says what a user may not expect of a run with a limit on requests, before it pays for answers.
   fileprivate func announce(_ plan: InstructionPlan) {
     guard plan.requests != nil else { return }
@@ -74,11 +77,20 @@ extension Preparation {
         keep your test images in another folder
         """)
     }
-    if plan.validation.isEmpty, plan.validationImages.isEmpty, settings.data.validationSize == nil {
+    guard settings.data.validationSize == nil else { return }
+    let generatedQuestions = plan.validationImages.count * settings.method.instructionsPerRequest
+    let questions = plan.validation.count + generatedQuestions
+    if questions == 0 {
       log.warning(
         """
         there are too few instructions and images for a validation set, so the run will have no \
         verdict: add images, or set --validation-size (`data.validation_size`)
+        """)
+    } else if questions < Self.fewValidationQuestions {
+      log.notice(
+        """
+        the validation set will have only about \(questions) questions, so the verdict can detect \
+        only a large gain. More images and a higher --max-teacher-requests give a clearer one
         """)
     }
   }

@@ -35,7 +35,7 @@ extension Probing {
       opinion.subject == subject
     else { return nil }
     guard opinion.isDecided else {
-      log.notice("no review has decided between the teacher and the class names yet")
+      log.notice("no review has decided between the teacher and the zero-shot classifier yet")
       return nil
     }
     opinion.overruledAnswers = nil

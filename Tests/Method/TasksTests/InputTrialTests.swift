@@ -63,16 +63,6 @@ struct InputTrialTests {
     #expect(needs == [true, false, false] && !InputTrial().needsTrimming)
   }
 
-  @Test("corrects forecasts by its own speed, but never shortens them")
-  func slowdown() {
-    var timed = trial([(512, false, 3), (1_024, false, 2)])
-    timed.trimming = trial([(512, false, 3)]).inputs
-    (timed.inputs[0].seconds, timed.inputs[1].seconds, timed.trimming![0].seconds) = (18, 36, 18)
-    // 24 images of 2,048 GFLOP in all.
-    #expect(timed.slowdown(from: 2_048e9) == 3 && timed.slowdown(from: 512e9) == 1)
-    #expect(InputTrial().slowdown(from: 1e9) == 1)
-  }
-
   @Test("rarely pays for pixels that do not help, and does not miss a gain of one nat")
   func simulated() {
     func larger(_ gain: Double) -> Int {

@@ -52,14 +52,15 @@ struct PlanOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "The number of rounds of asking the teacher and training (default: 1; 4 with --preset "
-        + "paper, or for a classifier with many images). Without --prompt, 2 or more run the "
+        + "paper, or if comd chooses --selection margin). Without --prompt, 2 or more run the "
         + "competitive loop, in which the student's failures decide what is asked next.",
       valueName: "count"))
   var iterations: Int?
   @Option(
     help: ArgumentHelp(
       "How later iterations choose what the teacher answers: at random, or where the student is "
-        + "least sure (default: random, except for a classifier with many images).",
+        + "least sure (default: margin for a classifier with at least 1000 requests and four "
+        + "images per request, otherwise random).",
       valueName: "rule"))
   var selection: SelectionRule?
 
@@ -86,7 +87,7 @@ struct InstructionOptions: ParsableArguments {
   var captions: String?
   @Option(
     help: ArgumentHelp(
-      "Without --instructions: how many first questions the teacher writes for an image (default: "
+      "Without --instructions: how many seed questions the teacher writes per image (default: "
         + "\(RunOptions.defaultInstructionsPerImage)).", valueName: "count"))
   var instructionsPerImage: Int?
   @Option(

@@ -68,18 +68,13 @@ struct Label: AsyncParsableCommand {
       "How iterations choose images: at random, or where the student is least sure (default for a "
         + "classifier: margin).", valueName: "rule"))
   var selection: SelectionRule?
-  // It exists so that the error can say what to do instead.
-  @Flag(help: .private) var preview = false
+  @Flag(help: "Show the teacher's answers about a few images, and stop.")
+  var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
   @OptionGroup var verbosity: Verbosity
 
   func validate() throws {
-    if preview {
-      throw ValidationError(
-        "To preview the teacher's answers, use `comd run --preview` with the same --teacher, "
-          + "--images, --prompt and --choices.")
-    }
     guard task.teacher != nil, task.images != nil, task.asked.prompt != nil else {
       throw ValidationError("Pass --teacher, --images and --prompt.")
     }
@@ -103,6 +98,10 @@ struct Label: AsyncParsableCommand {
       resultsFrom: others.resultsFrom, out: out, format: goal.output.format,
       verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
+    if preview {
+      let (findings, text) = try await untilStopped { try await labeling.run.preview() }
+      return try facts.show(findings, or: text)
+    }
     let workers = workers ?? labeling.run.defaultWorkers
     let placement: PredictionPlan.Placement = cluster.map { .cluster(config: $0) } ?? .thisProcess
     let summary: LabelSummary

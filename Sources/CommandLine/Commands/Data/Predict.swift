@@ -35,7 +35,8 @@ struct Predict: AsyncParsableCommand {
   var images: [String]
   @Option(
     help: ArgumentHelp(
-      "The file or the folder to write. Without it, the answers about single files are printed.",
+      "The file or the folder to write. If it is omitted, the answers for individual image files "
+        + "go to standard output.",
       valueName: "path"))
   var out: String?
   @OptionGroup var output: FormatOption

@@ -18,8 +18,9 @@ struct ReviewCommand: AsyncParsableCommand {
       The sample begins with the validation set. With --teacher, more images are drawn as needed, \
       while the page is open. They count toward the run's budget.
 
-      If the teacher often disagrees with the class names, up to 30 of those images come first. \
-      They show whether the next student should follow the teacher or the class names.
+      A run may find that the teacher often disagrees with a zero-shot classifier, which knows \
+      only the class names. Up to 30 of those images then come first, to decide which of the two \
+      the next student learns from.
 
       Example:
         comd review runs/first

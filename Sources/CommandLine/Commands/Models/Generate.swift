@@ -83,7 +83,10 @@ struct Generate: AsyncParsableCommand {
     }
     // Unlike `result.text`, this text includes the reasoning.
     let text = tokenizer.decode(result.tokens)
-    guard facts.json else { return printAnswer(text) }
+    guard facts.json else {
+      // In some chat templates, an answer's first token has the space after `Assistant:`.
+      return printAnswer(raw ? text : String(text.trimmingPrefix(" ")))
+    }
     try printJSON(
       Answer(
         text: text, promptTokens: result.promptTokens, tokens: result.tokens,

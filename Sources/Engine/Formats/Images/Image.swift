@@ -111,12 +111,14 @@ public struct Image: Hashable, Sendable {
       unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
     }
     let problem: FormatError.Problem
+    var expected = "a complete image"
     var remedy = "replace or remove the image"
     switch status {
     case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
     case COMD_IMAGE_OVER_LIMIT:
       problem = .overLimit(
         found: UInt64(info.full_width) * UInt64(info.full_height), limit: UInt64(limit))
+      expected = "an image of at most \(limit) pixels"
       remedy = "the limit is in pixels: downscale the image"
     case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
     case COMD_IMAGE_UNSUPPORTED:
@@ -125,7 +127,6 @@ public struct Image: Hashable, Sendable {
     default: problem = .malformed(found: words)
     }
     throw FormatError(
-      file: name, subject: "image", problem: problem,
-      expected: "a complete image of at most \(limit) pixels", remedy: remedy)
+      file: name, subject: "image", problem: problem, expected: expected, remedy: remedy)
   }
 }
