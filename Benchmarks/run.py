@@ -102,7 +102,7 @@ def start(command, threads):
     )
     if done.returncode != 0:
         said = done.stderr.strip().splitlines() or [f"code {done.returncode}"]
-        raise Failure(next((line for line in said if "Error" in line), said[-1]))
+        raise Failure(next((line for line in said if "error" in line.lower()), said[-1]))
     return done.stdout
 
 

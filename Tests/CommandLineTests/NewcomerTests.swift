@@ -38,7 +38,7 @@ struct NewcomerTests {
     let verdict = try makeVerdict(teacher: answers) { number in
       TaskAnswer(text: number < 10 ? "a" : answers[number], confidence: 0.9)
     }
-    #expect(verdict.headline.hasSuffix("not good enough, because it is unreliable on 'rare'."))
+    #expect(verdict.headline.hasSuffix("not good enough. It is unreliable on 'rare'."))
   }
 
   @Test("gets a larger validation set from the command that an inconclusive verdict advises")

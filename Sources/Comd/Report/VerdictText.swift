@@ -46,16 +46,16 @@ extension Verdict {
     case .goodEnough: "The student is good enough to replace the teacher."
     case .needsFallback:
       "The student needs a fallback: the teacher has to answer its least confident images."
-    case .notGoodEnough: "The student is not good enough\(weakClassClause)."
+    case .notGoodEnough: "The student is not good enough." + weakClassSentence
     case .unknown: "Inconclusive: the student may or may not be good enough."
     }
   }
 
   /// A student may be rejected for one class, although the next lines show a high agreement.
-  private var weakClassClause: String {
+  private var weakClassSentence: String {
     guard !restsOnReview, agreement.student.value >= agreementMin, let weak = weakClasses?.first
     else { return "" }
-    return ", because it is unreliable on '\(shortened(weak.name))'"
+    return " It is unreliable on '\(shortened(weak.name))'."
   }
 
   var reasons: [String] {
@@ -103,8 +103,8 @@ extension Verdict {
       all.append(
         "For an accuracy of \(percent(assessedFallbackAgreement)), check the \(percent(share)) of "
           + "its answers that have the lowest confidence.")
-    } else if let share = fallbackShare, share > 0 {
-      all += fallbackSentences(share: share)
+    } else if hasHumanTeacher != true, !fallbackSentences.isEmpty {
+      all += fallbackSentences
       if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
         all.append("A fallback may lower the accuracy, because the teacher is the weaker model.")
       }
@@ -112,18 +112,22 @@ extension Verdict {
     return all
   }
 
-  /// - Parameter share: the fraction of the images for `assessedFallbackAgreement`.
-  private func fallbackSentences(share: Double) -> [String] {
+  /// The cost of a fallback at `assessedFallbackAgreement`, and at the target if that is cheaper.
+  private var fallbackSentences: [String] {
     func sentence(agreement: Double, share: Double) -> String {
       "To reach \(percent(agreement)) agreement, the teacher has to answer \(percent(share)) of "
         + "the images: add `--fallback TEACHER --agreement \(agreement)` to `comd predict`."
     }
-    guard outcome != .goodEnough, let atTarget = fallbackShareAtTarget, atTarget > 0,
-      atTarget < share
-    else { return [sentence(agreement: assessedFallbackAgreement, share: share)] }
-    return [
-      sentence(agreement: agreementMin, share: atTarget),
-      "For \(percent(assessedFallbackAgreement)) agreement, it has to answer \(percent(share)).",
+    var sentences: [String] = []
+    if outcome != .goodEnough, let share = fallbackShareAtTarget, share > 0,
+      share < fallbackShare ?? 1
+    {
+      sentences.append(sentence(agreement: agreementMin, share: share))
+    }
+    guard let share = fallbackShare, share > 0 else { return sentences }
+    if sentences.isEmpty { return [sentence(agreement: assessedFallbackAgreement, share: share)] }
+    return sentences + [
+      "For \(percent(assessedFallbackAgreement)) agreement, it has to answer \(percent(share))."
     ]
   }
 

@@ -60,7 +60,7 @@ struct PlanOptions: ParsableArguments {
     help: ArgumentHelp(
       "How later iterations choose what the teacher answers: at random, or where the student is "
         + "least sure (default: margin for a classifier with at least 1000 requests and four "
-        + "images per request, otherwise random).",
+        + "images per request, unless --iterations or an earlier run decides; otherwise random).",
       valueName: "rule"))
   var selection: SelectionRule?
 
