@@ -81,21 +81,21 @@ def plot(results, path):
         1, len(tasks), figsize=(9, 2.6), sharey=True, squeeze=False, layout="constrained"
     )
     for panel, (task, own) in zip(panels[0], tasks.items(), strict=True):
+        fastest = max(map(speed, own))
         for result in own:
             name, color, marker = TOOLS[result["tool"]]
             name += f" ({processor(result)})"
             point = speed(result), statistics.mean(scores(result))
             legend[name] = panel.scatter(*point, color=color, marker=marker, zorder=2)
-            # The probe's point may be just left of comd's, so their labels move apart.
-            is_crowded = result["tool"] == "comd" and point[0] < max(map(speed, own))
+            # If another point is just to the left, the label moves to the right.
+            is_crowded = any(0 < point[0] - speed(other) < 0.2 * fastest for other in own)
             offset = (18, -3) if is_crowded else (0, -13)
             panel.annotate(
                 f"{point[1]:.1f}", point, offset, textcoords="offset points", ha="center"
             )
         title = "receipts (a small subset)" if task == "receipts" else task.replace("_", " ")
         panel.set(title=title, xlabel="images/s on two cores", ylim=(0, 106))
-        fastest = max(map(speed, own))
-        panel.set_xlim(-0.05 * fastest, 1.15 * fastest)
+        panel.set_xlim(-0.05 * fastest, 1.25 * fastest)
         panel.grid(color="#e5e5e5")
         panel.spines[["top", "right"]].set_visible(False)
     panels[0][0].set_ylabel("test accuracy per field, %")
