@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 import io
 import struct
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -46,17 +47,29 @@ def decoded(image: ImageInput, side: int, mapping: PixelMapping) -> NDArray[Any]
     if is_pixel_array(image):
         return rgb_of(pixels_of(image), mapping)  # type: ignore[arg-type]
     content = file_content(image, compress=False)
-    PIL.Image.init()
-    formats = [name for name in FORMATS if name in PIL.Image.OPEN]
+    formats = readable_formats()
     try:
         with PIL.Image.open(io.BytesIO(content), formats=formats) as file:
             return rgb_of_file(file, side, mapping)
     except PIL.UnidentifiedImageError:
-        raise ImageError(f"it is not an image in one of the formats {', '.join(formats)}") from None
+        problem = f"it is not an image in one of the formats {', '.join(formats)}"
+        remedy = "" if "HEIF" in formats else "; HEIC files need `pip install pillow-heif`"
+        raise ImageError(problem + remedy) from None
     except ImageError:
         raise
     except Exception as error:  # Pillow's decoders raise many kinds of errors for a damaged file
         raise ImageError(str(error)) from error
+
+
+def readable_formats() -> tuple[str, ...]:
+    """Returns those of `FORMATS` that Pillow can open. It does not find `pillow-heif` itself."""
+    import PIL.Image
+
+    PIL.Image.init()
+    if "HEIF" not in PIL.Image.OPEN:
+        with contextlib.suppress(ImportError):
+            importlib.import_module("pillow_heif").register_heif_opener()
+    return tuple(name for name in FORMATS if name in PIL.Image.OPEN)
 
 
 def rgb_of_file(file: Image, side: int, mapping: PixelMapping) -> NDArray[Any]:

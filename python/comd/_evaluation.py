@@ -8,6 +8,7 @@ import statistics
 from collections.abc import Sequence
 from typing import Any
 
+from comd._labels import in_class_order
 from comd._results import Prediction
 
 
@@ -39,7 +40,7 @@ class Evaluation:
         macro_f1: the mean F1 score of `classes`; None for free text or JSON.
         total: the number of images.
         failed: the number of images without an answer.
-        classes: the choices that occur as a label or as an answer, sorted by name.
+        classes: the choices that occur as a label or as an answer, sorted.
         fields: for JSON objects, the accuracy of each top-level field that the labels have.
         predictions: one for each image, in their order.
     """
@@ -112,7 +113,7 @@ def class_metrics(answers: list[str | None], labels: list[str]) -> list[ClassMet
             f1=fraction(2 * correct[name], answered[name] + labeled[name]),
             support=labeled[name],
         )
-        for name in sorted(answered.keys() | labeled.keys())
+        for name in in_class_order(answered.keys() | labeled.keys())
     ]
 
 

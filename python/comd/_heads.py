@@ -9,6 +9,28 @@ from typing import Any
 
 # A confidence is kept this far from 0 and 1, where its logit would be infinite.
 CONFIDENCE_MARGIN = 1e-6
+# No schema nests its objects this deeply, and Python's stack has room for it.
+DEPTH_MAX = 100
+
+
+def head_sizes(part: Mapping[str, Any], depth: int = 0) -> list[int]:
+    """Returns the number of classes of each head that `most_probable` consumes for a part.
+
+    Raises:
+        ValueError, KeyError, TypeError, AttributeError: the part is invalid.
+    """
+    if depth > DEPTH_MAX:
+        raise ValueError("the answer is nested too deeply")
+    if "one_of" in part:
+        if not isinstance(part["one_of"], list) or not part["one_of"]:
+            raise ValueError("a head has no list of classes")
+        return [len(part["one_of"])]
+    if "subset" in part:
+        has_bounds = isinstance(part["min"], int) and isinstance(part["max"], int)
+        if not isinstance(part["subset"], list) or not has_bounds:
+            raise ValueError("a set has no list of values, or no bounds")
+        return [2] * len(part["subset"])
+    return [size for field in part["fields"].values() for size in head_sizes(field, depth + 1)]
 
 
 def most_probable(part: Mapping[str, Any], heads: Iterator[Sequence[float]]) -> tuple[Any, float]:

@@ -1,7 +1,8 @@
 """Converts the labels of a list, a NumPy array or a pandas column to plain values."""
 
 import math
-from collections.abc import Iterable, Mapping, Set
+import re
+from collections.abc import Collection, Iterable, Mapping, Set
 from typing import Any
 
 
@@ -34,6 +35,16 @@ def plain_label(label: Any) -> Any:
     if isinstance(label, float) and label.is_integer():
         return int(label)
     return label
+
+
+def are_integers(choices: Iterable[str]) -> bool:
+    """Whether every choice is an integer as Python writes it, so that no two are the same one."""
+    return all(re.fullmatch(r"0|-?[1-9][0-9]{0,17}", choice) for choice in choices)
+
+
+def in_class_order(choices: Collection[str]) -> list[str]:
+    """Sorts classes as scikit-learn sorts labels: integers by value, and others as text."""
+    return sorted(choices, key=int) if are_integers(choices) else sorted(choices)
 
 
 def require_one_label_each(image_count: int, label_count: int) -> None:

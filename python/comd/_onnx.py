@@ -11,10 +11,12 @@ import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
-from comd._decoding import PixelMapping, decoded
+from comd._decoding import FULL_RANGE, PixelMapping, decoded
 from comd._errors import ComdError, ImageError
-from comd._heads import calibrated, four_digits, most_probable
+from comd._external_data import has_external_data
+from comd._heads import calibrated, four_digits, head_sizes, most_probable
 from comd._images import ImageInput, name_of
+from comd._processors import processor_limit
 from comd._results import Prediction
 from comd._student import unpickled_backend
 
@@ -29,6 +31,8 @@ WEBGPU = "WebGpuExecutionProvider"
 # Consecutive images of equal size form a batch, up to both of these limits.
 BATCH_IMAGES_MAX = 16
 BATCH_BYTES_MAX = 64 << 20
+# The longest side of an encoder's input, in pixels.
+SIDE_MAX = 4096
 
 
 class OnnxSource(NamedTuple):
@@ -68,24 +72,35 @@ class OnnxBackend:
         # Sessions are by process ID, because a session's threads do not survive a fork.
         self.sessions = {os.getpid(): session}
         self.locks: dict[int, threading.Lock] = {}
-        self.metadata = metadata_of(session, source.path)
         try:
+            self.metadata = metadata_of(session, source.path)
             self.read_metadata()
-        except (KeyError, ValueError, TypeError) as error:
+            self.resizes = not isinstance(session.get_inputs()[0].shape[1], int)
+        except (LookupError, ValueError, TypeError, AttributeError, RecursionError) as error:
             message = f"{source.path}: its metadata is damaged ({error!r}); export it again"
             raise ComdError(message, 2) from error
-        self.resizes = not isinstance(session.get_inputs()[0].shape[1], int)
 
     def read_metadata(self) -> None:
+        """The file may be a stranger's, so whatever is computed with later is checked here."""
         metadata = self.metadata
         self.prompt = metadata["prompt"]
         self.layout = json.loads(metadata["answer"])
         is_choice = metadata["answer_type"] == "choice"
         self.choices: list[str] | None = list(self.layout["one_of"]) if is_choice else None
         self.outputs = list(json.loads(metadata["labels"]))
-        self.calibration = json.loads(metadata["calibration"])
+        self.head_sizes = head_sizes(self.layout)
+        if not self.outputs or len(self.outputs) != len(self.head_sizes):
+            raise ValueError("`labels` and `answer` have different heads")
+        calibration = json.loads(metadata["calibration"], parse_int=float)
+        self.calibration = {name: calibration[name] for name in ("slope", "offset")}
+        if not all(map(math.isfinite, self.calibration.values())):
+            raise ValueError("`calibration` is not finite")
         self.side = int(metadata["image_size"])
+        if not 1 <= self.side <= SIDE_MAX:
+            raise ValueError(f"`image_size` is not from 1 to {SIDE_MAX}")
         low, high = map(int, metadata["pixel_range"].split("-"))
+        if not FULL_RANGE[0] <= low <= high <= FULL_RANGE[1]:
+            raise ValueError("`pixel_range` is not a range of 16-bit values")
         self.mapping = PixelMapping((low, high), ignores_alpha=metadata["alpha"] == "ignore")
 
     def predict(self, images: Iterable[ImageInput]) -> list[Prediction]:
@@ -136,6 +151,10 @@ class OnnxBackend:
                 heads = self.sessions[process_id].run(self.outputs, {"images": numpy.stack(batch)})
             except Exception as error:  # ONNX Runtime's errors have no base class of their own
                 raise ComdError(f"{self.model}: {error}") from error
+        for head, size in zip(heads, self.head_sizes, strict=True):
+            is_floats = isinstance(head, numpy.ndarray) and head.dtype.kind == "f"
+            if not is_floats or head.shape != (len(batch), size):
+                raise ComdError(f"{self.model}: an output does not fit its labels; export it again")
         return list(zip(*(head.tolist() for head in heads), strict=True))
 
     def reloaded_session(self) -> Any:
@@ -188,8 +207,10 @@ def new_session(source: OnnxSource) -> Any:
     runtime = require_packages()
     if not os.path.isfile(source.path):
         raise ComdError(f"there is no file {source.path!r}", 2)
+    require_self_contained(source.path)
     options = runtime.SessionOptions()
-    options.intra_op_num_threads = source.threads or 0
+    # With 0, ONNX Runtime uses every core of the machine, whatever the limits of this process are.
+    options.intra_op_num_threads = source.threads or processor_limit() or 0
     if not source.cpu_fallback:
         options.add_session_config_entry("session.disable_cpu_ep_fallback", "1")
     names = [name for name, _ in source.providers]
@@ -216,6 +237,20 @@ def new_session(source: OnnxSource) -> Any:
     if missing:
         raise ComdError(f"ONNX Runtime could not start {missing[0]}; its log above says why")
     return session
+
+
+def require_self_contained(path: str) -> None:
+    """Refuses a file whose weights are in other files, which could be any of the user's."""
+    try:
+        refers_to_files = has_external_data(path)
+    except (OSError, ValueError) as error:
+        raise ComdError(f"cannot load {path} ({error}): export it, or copy it again") from error
+    if refers_to_files:
+        raise ComdError(
+            f"{path} refers to external data, which a file of `comd export` never does: export "
+            "the student again",
+            2,
+        )
 
 
 def register_webgpu(runtime: Any) -> None:

@@ -25,6 +25,7 @@ class Prediction:
         unanswered: whether `label` kept the student's answer because the teacher gave none.
         rejected: whether a reviewer found this answer of `label` wrong, and did not correct it.
         error: why the image has failed, for example because it cannot be decoded.
+        corrected: whether calibration has put this choice in the place of the teacher's own.
     """
 
     image: str
@@ -38,6 +39,7 @@ class Prediction:
     unanswered: bool = False
     rejected: bool = False
     error: str | None = None
+    corrected: bool = False
 
     @classmethod
     def from_json(cls, line: Mapping[str, Any]) -> Prediction:
@@ -63,9 +65,15 @@ class Labeling:
         """At 90 % confidence, the teacher agrees on at least this fraction of the images.
 
         Images that were added later have their own certificates, and this is the lowest of all.
+        If some answers are `corrected`, the agreement is with the teacher after calibration.
         """
         certificates = self.summary["certificates"]
         return float(min((certificate["agreement"] for certificate in certificates), default=1))
+
+    @property
+    def corrected(self) -> int:
+        """The number of the teacher's answers that calibration has replaced with another choice."""
+        return int(self.summary.get("marks", {}).get("corrected", 0))
 
     @property
     def is_met(self) -> bool:
@@ -79,7 +87,10 @@ class Labeling:
 
     def __repr__(self) -> str:
         images = len(self.predictions)
-        return f"Labeling(images={images}, agreement={self.agreement}, is_met={self.is_met})"
+        result = f"images={images}, agreement={self.agreement}, is_met={self.is_met}"
+        if self.corrected:
+            result += f", corrected={self.corrected}"
+        return f"Labeling({result})"
 
 
 @dataclasses.dataclass(frozen=True, repr=False)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol, overload
 from comd._errors import ImageError, warn_about_images
 from comd._evaluation import Evaluation, checked_labels, evaluation
 from comd._images import Array, ImageBatch, ImageFile, ImageInput, is_single_image, require_batch
-from comd._labels import plain_labels, require_one_label_each
+from comd._labels import are_integers, in_class_order, plain_labels, require_one_label_each
 from comd._results import Prediction
 
 if TYPE_CHECKING:
@@ -107,25 +107,22 @@ class Student:
     def classes_(self) -> NDArray[Any]:
         """The choices in the order of the columns of `predict_proba`.
 
-        They are sorted, because scikit-learn's metrics assume that order. As for a regressor, the
-        attribute is missing if the student answers with free text or JSON.
+        They are sorted, because scikit-learn's metrics assume that order. If all choices are
+        integers, so are the classes. As for a regressor, the attribute is missing if the student
+        answers with free text or JSON.
         """
-        if self.choices is None:
-            raise AttributeError(
-                "this student answers with free text or JSON, so it has no classes and no "
-                "probabilities of classes; `student(images)` gives the confidence of each answer"
-            )
-        return object_array(sorted(self.choices))
+        return self._array_of_answers(self._sorted_choices())
 
     def predict(self, images: ImageBatch) -> NDArray[Any]:
         """Returns the answers about many images. It needs NumPy, and raises as a call does.
 
         Returns:
-            An array of the shape (images,) and the dtype object. An answer is a choice, free text,
-            or the parsed document of a schema. It is None for a failed image.
+            An array of the shape (images,). An answer is one of `classes_`, free text, or the
+            parsed document of a schema. It is None for a failed image. The dtype is object, unless
+            all answers are integers.
         """
         require_numpy()
-        return object_array([prediction.answer for prediction in self._predictions(images)])
+        return self._array_of_answers([found.answer for found in self._predictions(images)])
 
     def predict_proba(self, images: ImageBatch) -> NDArray[numpy.float64]:
         """Returns the probability of each class, for a student with `classes_`. It needs NumPy.
@@ -137,7 +134,7 @@ class Student:
             An array of the shape (images, classes), whose rows add up to 1. The row of a failed
             image is NaN.
         """
-        classes = self.classes_
+        classes = self._sorted_choices()
         predictions = self._predictions(images)
         shape = (len(predictions), len(classes))
         rows: NDArray[numpy.float64] = require_numpy().full(shape, float("nan"))
@@ -186,6 +183,21 @@ class Student:
 
     def __repr__(self) -> str:
         return f"Student({self._backend.model!r}, prompt={self.prompt!r})"
+
+    def _sorted_choices(self) -> list[str]:
+        if self.choices is None:
+            raise AttributeError(
+                "this student answers with free text or JSON, so it has no classes and no "
+                "probabilities of classes; `student(images)` gives the confidence of each answer"
+            )
+        return in_class_order(self.choices)
+
+    def _array_of_answers(self, answers: list[Any]) -> NDArray[Any]:
+        """scikit-learn's metrics cannot compare integer labels with texts, or with objects."""
+        if self.choices is None or not are_integers(self.choices):
+            return object_array(answers)
+        numbers = object_array([None if answer is None else int(answer) for answer in answers])
+        return numbers if None in answers else numbers.astype("int64")
 
     def _predictions(self, images: ImageBatch) -> list[Prediction]:
         predictions = self._backend.predict(require_batch(images))

@@ -46,6 +46,22 @@ class ArrayTests(unittest.TestCase):
         self.assertAlmostEqual(rows[0].sum(), 1, places=12)
         self.assertEqual(classifier.predict_proba([]).shape, (0, 3))
 
+    def test_integer_classes_are_integers_in_the_order_of_their_values(self):
+        import numpy
+
+        choices = [str(number) for number in range(11, -2, -1)]
+        classifier = student(choices)
+        labels = numpy.arange(-1, 12)
+        images = answers(*map(str, labels))
+        numpy.testing.assert_array_equal(classifier.classes_, labels, strict=True)
+        numpy.testing.assert_array_equal(classifier.predict(images), labels, strict=True)
+        numpy.testing.assert_array_equal(classifier.predict_proba(images), numpy.eye(13))
+        rows = classifier.evaluate(images, labels).classes
+        self.assertEqual([row.name for row in rows], choices[::-1])
+        with self.assertWarns(comd.ImageWarning):
+            self.assertEqual(list(classifier.predict([*answers("10"), FAILED])), [10, None])
+        self.assertEqual(list(student(["2", "10", "01"]).classes_), ["01", "10", "2"])
+
     def test_predict_has_one_element_for_each_image_whatever_its_answer_is(self):
         self.assertEqual(student().predict(answers(["a", "b"], ["c", "d"])).shape, (2,))
         with self.assertWarns(comd.ImageWarning):

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 from pathlib import Path
 
 import comd
@@ -18,6 +19,7 @@ import launcher
 import stored_teacher
 from comd._heads import most_probable
 from comd._images import png_of_pixels
+from comd._processors import cgroup_quotas
 from support import CHOICES, CLASSIFIER_TASK, needs, pixels_of
 
 WEBGPU = "WebGpuExecutionProvider"
@@ -39,6 +41,21 @@ def in_f32(student):
 def export(student, file, *options):
     launcher.call("comd", "export", student, "--out", file, *options)
     return file
+
+
+def field(number, content):
+    """A Protocol Buffers field with a length. Appended to a message, it adds to or replaces one."""
+
+    def varint(value):
+        return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + varint(value >> 7)
+
+    return varint(number << 3 | 2) + varint(len(content)) + content
+
+
+def with_metadata(file, key, value):
+    entry = field(1, key.encode()) + field(2, value.encode())
+    Path("edited.onnx").write_bytes(Path(file).read_bytes() + field(14, entry))
+    return "edited.onnx"
 
 
 @needs("onnxruntime")
@@ -179,6 +196,46 @@ class OnnxTests(unittest.TestCase):
             with self.assertRaisesRegex(error, message):
                 comd.load(file, **options)
 
+    def test_a_strangers_metadata_is_refused_with_a_remedy(self):
+        nested = '{"fields": {"a": ' * 300 + '{"one_of": [1]}' + "}}" * 300
+        for key, value in [
+            ("answer", "[" * 100_000),
+            ("answer", nested),
+            ("answer", '{"one_of": ["only"]}'),
+            ("labels", "{}"),
+            ("calibration", '{"slope": "steep", "offset": 0}'),
+            ("image_size", "1000000"),
+            ("pixel_range", "1-0"),
+        ]:
+            refused = self.assertRaisesRegex(comd.ComdError, "export it again")
+            with self.subTest(key=key, value=value[:20]), refused:
+                comd.load(with_metadata("gpu.onnx", key, value))(self.files[0])
+
+    def test_a_file_that_refers_to_another_is_refused(self):
+        tensor = field(13, field(1, b"location") + field(2, b"secret.bin"))
+        in_subgraph = field(1, field(5, field(6, field(5, tensor))))
+        for graph in (field(5, tensor), in_subgraph):
+            Path("external.onnx").write_bytes(Path("a.onnx").read_bytes() + field(7, graph))
+            with self.assertRaisesRegex(comd.ComdError, "refers to external data"):
+                comd.load("external.onnx")
+
+    @needs("pillow_heif")
+    def test_a_heic_file_is_read_without_registering_its_plugin(self):
+        import pillow_heif
+        from PIL import Image
+
+        pillow_heif.from_pillow(Image.open(self.files[0]).convert("RGB")).save("a.heic", quality=-1)
+        student = comd.load("a.onnx")
+        self.assertEqual(student("a.heic").answer, student(self.files[0]).answer)
+
+    def test_the_threads_are_those_that_the_process_may_use(self):
+        with (
+            unittest.mock.patch("os.cpu_count", return_value=64),
+            unittest.mock.patch("os.sched_getaffinity", return_value={5}),
+        ):
+            [session] = comd.load("a.onnx")._backend.sessions.values()
+        self.assertEqual(session.get_session_options().intra_op_num_threads, 1)
+
     def test_it_needs_neither_the_program_nor_a_module_that_only_unix_has(self):
         code = """
 import os, sys
@@ -212,6 +269,17 @@ comd.load("runs/first/student")
         self.assertEqual(list(on_gpu.predict(self.files)), list(expected))
         with self.assertRaisesRegex(comd.ComdError, "--no-resize"):
             comd.load("a.onnx", providers=[WEBGPU], cpu_fallback=False)("photos/000.png")
+
+
+class ProcessorTests(unittest.TestCase):
+    def test_the_quotas_are_those_of_a_cgroup_and_its_ancestors(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (root / "a/b").mkdir(parents=True)
+        (root / "membership").write_text("1:cpu:/other\n0::/a/b\n")
+        for folder, quota in {"": 50_000, "a": 250_000, "a/b": "max"}.items():
+            (root / folder / "cpu.max").write_text(f"{quota} 100000\n")
+        self.assertEqual(cgroup_quotas(root / "membership", root), [2, 1])
+        self.assertEqual(cgroup_quotas(root / "missing", root), [])
 
 
 class HeadTests(unittest.TestCase):
