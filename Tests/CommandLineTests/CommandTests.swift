@@ -94,6 +94,20 @@ struct CommandTests {
     }
   }
 
+  @Test(
+    "refuses a host to which no other machine can connect",
+    arguments: ["0.0.0.0", "::", "*", "node0:7700", "tcp://node0", "me@node0", "[fd00::1]", ""])
+  func unreachableHost(host: String) {
+    #expect(throws: (any Error).self) { try Init.parse(["--host", host]) }
+    #expect(throws: (any Error).self) { try Work.parse(["--access", "a", "--advertise", host]) }
+  }
+
+  @Test("takes a name or an address as a host", arguments: ["node-0.lan", "10.0.0.5", "fd00::1"])
+  func reachableHost(host: String) throws {
+    #expect(try Init.parse(["--host", host]).host == host)
+    #expect(try Work.parse(["--access", "a", "--advertise", host]).advertise == host)
+  }
+
   @Test("that fails exits with 1")
   func failures() async {
     #expect(await execute(["report", "--dir", "/not/there"]) == .failed)

@@ -3,6 +3,7 @@ import Comd
 import ComdCoordinatorRuntime
 import Foundation
 import ComdSettings
+import Logging
 
 struct Init: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -28,7 +29,10 @@ struct Init: ParsableCommand {
   var host: String?
   @OptionGroup var facts: FactOptions
 
-  func validate() throws { try require("--workers", workers, in: 1...1_024) }
+  func validate() throws {
+    try require("--workers", workers, in: 1...1_024)
+    if let host { try requireReachable("--host", host: host) }
+  }
 
   func run() throws {
     let file = URL(fileURLWithPath: folder).appendingPathComponent("cluster.yaml").path
@@ -39,6 +43,9 @@ struct Init: ParsableCommand {
     let keys = folder + "/keys"
     let before = KeyRing.knownControl(folder: keys)
     let host = host ?? before.flatMap(hostName) ?? "127.0.0.1"
+    // An earlier version may have written an unusable host into the access files.
+    try requireReachable("--host", host: host)
+    warnIfUnreachable(host, settings.coordinator, of: file)
     func endpoint(_ listening: Endpoint) -> String {
       Endpoint(host: host, port: listening.port).zeroMQ
     }
@@ -59,11 +66,26 @@ struct Init: ParsableCommand {
       let access = ring.revoked.contains(name) ? "revoked" : ring.accessPath(worker: name)
       printFact("access file for \(name): \(access)")
     }
-    let command = host == "127.0.0.1" ? "run" : "coordinator"
+    let command = isLoopback(host: host) ? "run" : "coordinator"
     log(
       isNew
         ? "next: set models and data in \(file), then `comd \(command) --config \(file) --dir RUN`"
         : "next: copy each access file to its worker's machine")
+  }
+
+  private func warnIfUnreachable(_ host: String, _ listening: CoordinatorSettings, of file: String)
+  {
+    if self.host != nil, isLoopback(host: host) {
+      log("comd: only workers on this machine can reach --host \(host)", .warning)
+    }
+    for (key, endpoint) in [("control", listening.control), ("bulk", listening.bulk)] {
+      let setting = "`coordinator.\(key)` in \(file)"
+      if endpoint.port == 0 {
+        log("comd: workers cannot know the port of \(setting): set one, and rerun", .warning)
+      } else if isLoopback(host: endpoint.host), !isLoopback(host: host) {
+        log("comd: \(setting) accepts only local workers: set its host to 0.0.0.0", .warning)
+      }
+    }
   }
 
   private struct Written: Encodable {

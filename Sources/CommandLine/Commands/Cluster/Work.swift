@@ -84,9 +84,7 @@ struct Work: AsyncParsableCommand {
   func validate() throws {
     try require("--threads", threads, in: 1...256)
     try require("--grace", grace, in: 0...86_400)
-    if let advertise, advertise.contains("/") || advertise.contains("]") || advertise.isEmpty {
-      throw ValidationError("--advertise takes a name or an address, without a port.")
-    }
+    if let advertise { try requireReachable("--advertise", host: advertise) }
   }
 
   func run() async throws {
