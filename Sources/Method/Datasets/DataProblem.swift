@@ -111,10 +111,11 @@ extension DataProblem.Kind: CustomStringConvertible {
     case .unsupportedFormat(let form): "is \(form)"
     case .unknownFormat(let expected): "has an unrecognized format: expected \(expected)"
     case .notText(let encoding, nil):
-      "is not valid \(encoding): convert the file to UTF-8, or set `data.encoding`"
+      "is not valid \(encoding): save the file as UTF-8 (\"CSV UTF-8\" in Excel), or set "
+        + "`data.encoding`"
     case .notText(let encoding, let likely?):
-      "is not valid \(encoding), probably \(likely): set `data.encoding` to "
-        + "\(likely), or convert the file with `iconv -f \(likely) -t utf-8`"
+      "is not valid \(encoding), probably \(likely): save the file as \"CSV UTF-8\" in Excel, "
+        + "convert it with `iconv -f \(likely) -t utf-8`, or set `data.encoding` to \(likely)"
     case .notJSON(let reason): "is not valid JSON: \(reason)"
     case .recordTooLarge(let bytes):
       "is larger than \(bytes) bytes: look for a missing bracket or quotation mark"

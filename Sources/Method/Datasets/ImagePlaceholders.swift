@@ -2,8 +2,9 @@ import ComdDomain
 
 /// Puts a record's images where its user messages refer to them.
 ///
-/// A reference is an image part without a name, an `<image>` placeholder, or Qwen-VL's
-/// `<img>PATH</img>`. Placeholders count wherever they are if there is one for each image.
+/// A reference is an image part without a name, a placeholder, or Qwen's `<img>PATH</img>` or
+/// `<|vision_start|>PATH<|vision_end|>`. A placeholder is `<image>`, or a model's special tokens
+/// for an image. Placeholders count wherever they are if there is one for each image.
 /// Otherwise the images go to the start or the end of the first user message, and a placeholder
 /// inside a text is ordinary text.
 ///
@@ -15,7 +16,6 @@ func place(_ listed: [String], in messages: inout [Message<String>]) throws(Data
   let named = asked.flatMap { messages[$0].images }
   let unnamed = named.count(where: \.isEmpty)
   var rest = (listed.count == unnamed ? listed : listed.filter { !named.contains($0) })[...]
-  let marks = asked.flatMap { messages[$0].texts }.map { $0.utf8.ranges(of: "<image>".utf8).count }
   /// Replaces the text parts of all user messages.
   func replaceTexts(_ transform: (String) -> [Message<String>.Part]) {
     for index in asked {
@@ -24,6 +24,8 @@ func place(_ listed: [String], in messages: inout [Message<String>]) throws(Data
       }
     }
   }
+  if !listed.isEmpty || !named.isEmpty { replaceTexts { [.text(withStandardPlaceholders($0))] } }
+  let marks = asked.flatMap { messages[$0].texts }.map { $0.utf8.ranges(of: "<image>".utf8).count }
 
   if unnamed > 0 {
     guard unnamed == rest.count else {
@@ -38,7 +40,10 @@ func place(_ listed: [String], in messages: inout [Message<String>]) throws(Data
   if named.isEmpty, rest.isEmpty {
     replaceTexts(splitAtImageTags)
     let hasImages = asked.contains { !messages[$0].images.isEmpty }
-    if !hasImages, takeMark(from: messages[first].text, alone: true) != nil {
+    let text = messages[first].text
+    let standard = withStandardPlaceholders(text)
+    // A text may well begin with the word `<image>`, but not with special tokens.
+    if !hasImages, takeMark(from: standard, alone: standard == text) != nil {
       throw .placeholderWithoutImage
     }
   } else if !rest.isEmpty, marks.reduce(0, +) == rest.count {
@@ -63,11 +68,31 @@ func place(_ listed: [String], in messages: inout [Message<String>]) throws(Data
   }
 }
 
+/// Replaces the special tokens with which a model's chat template marks an image by `<image>`. The
+/// student's and the teacher's own templates add theirs.
+func withStandardPlaceholders(_ text: String) -> String {
+  // Regular expressions are slow, and few texts have any such token.
+  let starts = ["<|", "<start_of_image>", "<IMG_CONTEXT>", "<im_start>"]
+  guard starts.contains(where: { text.utf8.contains($0.utf8) }) else { return text }
+  let tokens =
+    #/
+      <\|vision_start\|> (?: <\|image_pad\|> | <image> | [^<\n] )* <\|vision_end\|>  # Qwen
+    | (?: <\|image_pad\|> )+
+    | <\|image (?: _[0-9]+ )? \|>                                    # Llama 3.2, Phi
+    | <start_of_image> (?: <image_soft_token> )* (?: <end_of_image> )?  # Gemma 3
+    | <img> (?: <IMG_CONTEXT> )+ </img>                              # InternVL
+    | <im_start> <image> <im_end>                                    # LLaVA
+    /#
+  return text.replacing(tokens.matchingSemantics(.unicodeScalar), with: "<image>")
+}
+
 private func splitAtImageTags(_ text: String) -> [Message<String>.Part] {
-  guard text.utf8.contains("<img>".utf8) else { return [.text(text)] }
+  guard text.utf8.contains("<img>".utf8) || text.utf8.contains("<|vision_start|>".utf8) else {
+    return [.text(text)]
+  }
   var parts: [Message<String>.Part] = []
   var start = text.startIndex
-  for tag in text.matches(of: /<img>([^<\n]+)<\/img>/) {
+  for tag in text.matches(of: /(?:<img>|<\|vision_start\|>)([^<\n]+)(?:<\/img>|<\|vision_end\|>)/) {
     parts += [.text(withoutLineEnds(text[start..<tag.range.lowerBound].utf8)), .image("\(tag.1)")]
     start = tag.range.upperBound
   }

@@ -46,7 +46,7 @@ struct MessageList {
     }
     if let name = ["conversations", "messages"].first(where: { record[$0] != nil }) {
       try addList(record, name, listed: &listed)
-    } else if record["prompt"]?.list != nil {
+    } else if let prompt = record["prompt"]?.list, prompt.first?.text == nil {
       try addList(record, "prompt", listed: &listed)
       if entries.last?.message.role == .assistant {
         throw .unexpected("assistant message at the end of prompt", "a user message there")
@@ -141,7 +141,7 @@ struct MessageList {
     }
     // Ollama lists a message's images beside its text.
     let own = try imagePaths(in: value["images"], "\(field).images")
-    if role == .user, message.text.utf8.contains("<image>".utf8) {
+    if role == .user, withStandardPlaceholders(message.text).utf8.contains("<image>".utf8) {
       listed += own
     } else {
       message.parts = own.map { .image($0) } + message.parts
@@ -183,9 +183,11 @@ struct MessageList {
 
   private mutating func addFlat(_ record: JSONValue) throws(DataProblem.Kind) {
     listName = "the record"
-    func first(of names: String...) -> String? { names.lazy.compactMap { record[$0]?.text }.first }
-    guard var question = first(of: "question", "text", "instruction", "prompt", "query") else {
-      return
+    let names = ["question", "text", "instruction", "prompt", "query"]
+    guard var question = names.lazy.compactMap({ record[$0]?.text }).first else {
+      let plurals = ["questions", "texts", "instructions", "prompts", "queries"]
+      guard let name = (names + plurals).first(where: { record[$0]?.list != nil }) else { return }
+      throw .unexpected("list in `\(name)`", "one `question`, so write a record for each of them")
     }
     if let input = record["input"]?.text, !input.isEmpty { question += "\n" + input }
     if let hint = (record["hint"] ?? record["context"])?.text, !trimmed(hint).isEmpty {

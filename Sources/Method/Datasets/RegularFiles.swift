@@ -25,7 +25,7 @@ func checkFile(_ path: String) throws(FileFailure) {
   switch status.st_mode & S_IFMT {
   case S_IFREG: return
   case S_IFDIR: throw .other("it is a folder, not a file")
-  default: throw .other("it is a pipe, socket or device, not a file")
+  default: throw .other("it is a pipe, socket or device; save its content as a file, and name that")
   }
 }
 

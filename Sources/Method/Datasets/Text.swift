@@ -25,4 +25,6 @@ func takeMark(
 }
 
 /// A question without its image placeholder.
-func questionText(_ text: String) -> String { takeMark(from: text)?.text ?? trimmed(text) }
+func questionText(_ text: String) -> String {
+  takeMark(from: withStandardPlaceholders(text))?.text ?? trimmed(text)
+}

@@ -23,6 +23,35 @@ struct MessageListTests {
   }
 
   @Test(
+    "may mark its image with a model's special tokens, which are not sent as text",
+    arguments: [
+      "<|vision_start|><|image_pad|><|vision_end|>", "<|vision_start|>a.jpg<|vision_end|>",
+      "<|image_pad|><|image_pad|>", "<|image|>", "<|image_1|>", "<start_of_image>",
+      "<img><IMG_CONTEXT></img>", "<im_start><image><im_end>",
+    ])
+  func specialTokens(mark: String) throws {
+    func record(_ question: String, image: String = #""image": "a.jpg", "#) -> String {
+      #"{\#(image)"question": "\#(question)", "answer": "A dog."}"#
+    }
+    let expected = try conversation(record("<image>What?"))
+    #expect(try conversation(record(mark + "What?")) == expected)
+    let withoutImage = record(mark + "What?", image: "")
+    if mark.contains("a.jpg") {
+      #expect(try conversation(withoutImage) == expected)
+    } else {
+      #expect(try kind(withoutImage) == .placeholderWithoutImage)
+    }
+  }
+
+  @Test(
+    "is refused as such if it has a list of questions",
+    arguments: ["question", "questions", "prompt"])
+  func listOfQuestions(field: String) throws {
+    let problem = try kind(#"{"image": "a.jpg", "\#(field)": ["What?", "Where?"]}"#)
+    #expect(problem?.description.contains("list in `\(field)`") == true)
+  }
+
+  @Test(
     "may be in the formats of other tools",
     arguments: [
       // LLaVA, ShareGPT and its variants.
