@@ -60,9 +60,13 @@ public struct BlobFolder: Sendable {
     linkat(AT_FDCWD, file, AT_FDCWD, path(digest), AT_SYMLINK_FOLLOW)
   }
 
-  /// Removes a linked blob whose content no longer has its digest.
-  public func removeIfChanged(_ digest: Digest) {
-    if isLinked(digest), (try? Digest(ofFile: path(digest))) != digest { unlink(path(digest)) }
+  /// Removes a blob whose content no longer has its digest, because the file is damaged or its
+  /// owner has overwritten it. It reads the whole file.
+  ///
+  /// - Returns: whether it has removed the blob.
+  @discardableResult
+  public func removeIfChanged(_ digest: Digest) -> Bool {
+    (try? Digest(ofFile: path(digest))) != digest && unlink(path(digest)) == 0
   }
 
   private func isLinked(_ digest: Digest) -> Bool {

@@ -111,6 +111,12 @@ final class BlobCache: Sendable {
     return has(blob)
   }
 
+  /// Removes a blob that no longer has its digest, so that it is fetched again.
+  func verify(_ blob: Digest) {
+    guard folder.removeIfChanged(blob) else { return }
+    log.warning("\(folder.path(blob)) was damaged or overwritten, so it is fetched again")
+  }
+
   func remove(_ blob: Digest) throws(BlobError) {
     state.withLock { $0.ledger.forget(blob) }
     try folder.remove(blob)

@@ -141,7 +141,7 @@ actor JobRunner {
   // MARK: Models
 
   private func load(_ served: ServedModel) async throws -> any Backend {
-    let outline = try ModelOutline(await library.path(of: served.digest), served.precision)
+    let outline = try await library.outline(of: served)
     let purpose = ModelPurpose.generation(served.precision, on: compute)
     if outline.config.classifier != nil {
       return try ClassifierBackend(await library.model(served.digest, for: purpose), on: compute)

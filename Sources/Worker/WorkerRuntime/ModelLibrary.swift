@@ -81,15 +81,24 @@ actor ModelLibrary {
       frozenTower: isFrozen ? .generation(arguments.inferencePrecision, on: compute) : .anything)
   }
 
+  /// The sizes of a model. The files of one that is in memory are not read again for this.
+  func outline(of served: ServedModel) async throws -> ModelOutline {
+    let isLoaded = loaded.contains { $0.digest == served.digest }
+    let path = try await path(of: served.digest, verifying: !isLoaded)
+    return try ModelOutline(path, served.precision)
+  }
+
   /// The path of a model: its folder or, for GGUF, the first file of its language model.
-  func path(of digest: Digest) async throws -> String {
+  ///
+  /// - Parameter verifying: whether cached files are compared with their digests.
+  func path(of digest: Digest, verifying: Bool = true) async throws -> String {
     let place = folder + "/" + digest.hex
     let manifest = try await manifest(digest)
     pins.removeAll { $0.digest == digest }
     pins.append((digest, cache.pin([digest] + manifest.files.map(\.sha256))))
     if pins.count > loadedMax { pins.removeFirst() }
     for file in manifest.files {
-      cache.folder.removeIfChanged(file.sha256)
+      if verifying { cache.verify(file.sha256) }
       try await blobs.fetch(file.sha256)
     }
     try cache.folder.materialize(manifest, at: place, as: .references)

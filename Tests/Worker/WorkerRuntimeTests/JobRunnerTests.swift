@@ -106,6 +106,25 @@ extension JobRunner {
 
 @Suite("Running jobs")
 struct JobRunnerTests {
+  @Test("never loads a cached model file that is damaged, although its size is right")
+  func damagedModel() async throws {
+    let workshop = try Workshop()
+    defer { workshop.cluster.remove() }
+    let weights = try Digest(ofFile: workshop.cluster.folder + "/teacher/model.safetensors")
+    let file = URL(filePath: workshop.cache.folder.path(weights))
+    var bytes = try Data(contentsOf: file)
+    bytes[bytes.count - 1] ^= 1
+    try bytes.write(to: file)
+
+    // A client that has stopped fails at once when the file is fetched again.
+    await workshop.blobs.client.close()
+    await workshop.blobs.run()
+    await #expect(throws: BlobTransferError.self) {
+      try await workshop.library.path(of: workshop.model)
+    }
+    #expect(!workshop.cache.has(weights))
+  }
+
   @Test("complete, except invalid ones, which fail with a reason and affect no other job")
   func oneBad() async throws {
     let workshop = try Workshop()
