@@ -133,6 +133,27 @@ struct ClassifierRunTests {
     #expect(try await next(describing: "water=red", status: 2).contains("other settings"))
   }
 
+  @Test("embeds the class names again if the text tower has changed under the same path")
+  func changedTextTower() async throws {
+    let trial = try await TaskTrial(images: 60)
+    let encoder = trial.folder.path("encoder")
+    try FileManager.default.copyItem(
+      atPath: fixture("Transformer/encoders/siglip-with-tokenizer"), toPath: encoder)
+    try await trial.run("first", "--choices", Self.choices, "--student", encoder)
+
+    let file = URL(filePath: encoder + "/model.safetensors")
+    var bytes = try Data(contentsOf: file)
+    let headerSize = bytes.prefix(8).reversed().reduce(0) { $0 << 8 | Int($1) }
+    let header = try JSONSerialization.jsonObject(with: bytes.subdata(in: 8..<8 + headerSize))
+    let tensor = (header as? [String: Any])?["text_model.head.bias"] as? [String: Any]
+    let offsets = try #require(tensor?["data_offsets"] as? [Int])
+    bytes[8 + headerSize + offsets[0]] ^= 1
+    try bytes.write(to: file)
+    let next = try await trial.comd(
+      "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"))
+    #expect(next.log.contains("embedding class names 1 to 4 of 4"))
+  }
+
   private struct Page: Decodable {
     struct Item: Decodable { var id: String }
     var item: Item?

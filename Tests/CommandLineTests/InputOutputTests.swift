@@ -58,6 +58,20 @@ extension TaskTrial {
 
 @Suite("The inputs and outputs of predict and label", .timeLimit(.minutes(5)))
 struct InputOutputTests {
+  @Test("a CSV file has a byte order mark for Excel unless it is ASCII, and can be written again")
+  func byteOrderMark() async throws {
+    let trial = try await TaskTrial(images: 2)
+    func start() async throws -> [UInt8] {
+      try await trial.predict(trial.images, "--out", "answers.csv")
+      return Array(try Data(contentsOf: URL(filePath: trial.folder.path("answers.csv"))).prefix(8))
+    }
+    #expect(try await start() == Array("image,an".utf8))
+    let name = try #require(try FileManager.default.contentsOfDirectory(atPath: trial.images).min())
+    try FileManager.default.moveItem(
+      atPath: trial.images + "/" + name, toPath: trial.images + "/Wüste.png")
+    for _ in 0..<2 { #expect(try await start() == Array("\u{FEFF}image".utf8)) }
+  }
+
   @Test("predict writes the same answers in all four formats, and leaves the images as they are")
   func formats() async throws {
     let trial = try await TaskTrial(images: 12)

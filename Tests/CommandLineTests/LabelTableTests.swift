@@ -27,9 +27,13 @@ struct LabelTableTests {
   private func read(_ table: String, at name: String = "labels.csv", schema: String? = nil) throws
     -> [String: TaskSplit.Label]
   {
-    let path = try folder.write(name, table)
     let answer =
       try schema.map { "schema: \(try folder.write("schema.json", $0))" } ?? "choices: [cat, dog]"
+    return try read(file: folder.write(name, table), answer: answer)
+  }
+
+  /// - Parameter answer: the key of the task that gives its type of answer.
+  private func read(file path: String, answer: String) throws -> [String: TaskSplit.Label] {
     let settings = try RunSettings.parse(
       """
       models: { teacher: { path: a }, student: { path: b } }
@@ -65,6 +69,21 @@ struct LabelTableTests {
   func unambiguous() throws {
     let labels = try read("id,label\n2.png,cat\n4.5,dog\nb/3,cat\n9,dog\n", at: "train/labels.csv")
     #expect(Set(labels.keys) == ["2.png", "a/4.5.jpg", "b/3.png", folder.path("train/9.png")])
+  }
+
+  @Test(
+    "may be in the code page in which Excel has saved it, if its classes show which that is",
+    arguments: [
+      ("Wüste", [0x57, 0xfc, 0x73, 0x74, 0x65]), ("日本", [0x93, 0xfa, 0x96, 0x7b]),
+      ("中国", [0xd6, 0xd0, 0xb9, 0xfa]),
+    ] as [(String, [UInt8])])
+  func codePage(name: String, bytes: [UInt8]) throws {
+    let file = try folder.write("labels.csv", Array("image;label\r\n1.png;".utf8) + bytes)
+    #expect(try read(file: file, answer: "choices: [cat, \(name)]")["1.png"]?.text == name)
+    let error = #expect(throws: PreparationError.self) {
+      try read(file: file, answer: "group_by: none")
+    }
+    #expect(error?.description.contains("CSV UTF-8") == true)
   }
 
   @Test("may have IDs that have lost their leading zeros")

@@ -105,7 +105,9 @@ final class AskedImages: Sendable {
 }
 
 extension TeacherReply {
-  init(_ answer: TaskAnswer) { self = .answer(answer.text, isTruncated: answer.isTruncated) }
+  init(_ answer: TaskAnswer) {
+    self = .answer(answer.text, isTruncated: answer.isTruncated, isCorrected: answer.isCorrected)
+  }
 }
 
 extension JSONValue {

@@ -49,9 +49,10 @@ struct LabelOutput {
     case .human:
       line.source = .human
       return line
-    case .teacher(_, let isTruncated):
+    case .teacher(_, let isTruncated, let isCorrected):
       line.source = teacherSource
       if isTruncated { line.marks.append(.truncated) }
+      if isCorrected { line.marks.append(.corrected) }
     case .student(let text, let teacherFailed):
       line.confidence = text == nil ? 0 : Double(certification.folder.confidences[index])
       if predicted.isTruncated { line.marks.append(.truncated) }

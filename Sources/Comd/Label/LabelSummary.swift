@@ -25,7 +25,8 @@ public struct LabelSummary: Codable, Sendable {
   public var certificates: [Certificate]
   /// The number of images by who has answered them: `student`, `teacher` or `human`.
   public var sources: [String: Int] = [:]
-  /// The number of images by each mark of their line: `truncated`, `unanswered` or `rejected`.
+  /// The number of images by each mark of their line: `truncated`, `unanswered`, `rejected` or
+  /// `corrected`.
   public var marks: [String: Int] = [:]
   /// The files that have no line.
   public var skipped: SkippedFiles
@@ -48,6 +49,8 @@ public struct LabelSummary: Codable, Sendable {
   /// Whether every certificate reaches its targets.
   public var isCertified: Bool { certificates.allSatisfy(\.isMet) }
 
+  private var runFolder: String { (student as NSString).deletingLastPathComponent }
+
   /// Sentences about the lines that are marked, and the files that have none.
   private var caveats: [String] {
     var sentences: [String] = []
@@ -67,6 +70,14 @@ public struct LabelSummary: Codable, Sendable {
       sentences.append(
         "The review found \(grouped(count)) answers wrong without correcting them. They are marked "
           + "`rejected`.")
+    }
+    let corrected = marks[AnswerLine.Mark.corrected.rawValue] ?? 0
+    let answered = sources[AnswerLine.Source.teacher.rawValue] ?? 0
+    if let corrections = Corrections(count: corrected, of: answered) {
+      sentences.append(
+        corrections.sentence + " They are marked `corrected`, and the student is trained on such "
+          + "answers, too. To label with the teacher's own, rerun with --no-calibration, another "
+          + "--dir, and `--results-from \(shellWord(runFolder))`.")
     }
     if let first = skipped.problems.first {
       let introduction =
@@ -92,14 +103,13 @@ public struct LabelSummary: Codable, Sendable {
       lines.append(
         "The certificate covers the folder as a whole. To certify a class's recall, pass --recall.")
     }
-    let folder = (student as NSString).deletingLastPathComponent
-    lines += ["", "report: \(folder)/report.html", "student: \(student)"]
+    lines += ["", "report: \(runFolder)/report.html", "student: \(student)"]
     if hasHumanTeacher != true {
       let hasSecret = teacher.isEndpoint && !RedactedURL(teacher.model).secrets.isEmpty
       let shownTeacher = hasSecret ? "URL" : shellWord(teacher.model)
       lines.append(
-        "to review the student's disagreements with the teacher: comd review \(shellWord(folder)) "
-          + "--teacher \(shownTeacher)")
+        "to review the student's disagreements with the teacher: "
+          + "comd review \(shellWord(runFolder)) --teacher \(shownTeacher)")
     }
     return lines.joined(separator: "\n")
   }
@@ -164,16 +174,22 @@ extension Certificate {
       return percent(thousandths / 1_000)
     }
     let confidence = Int(100 * (1 - Self.risk))
+    let teacher = corrections == nil ? "the teacher" : "the calibrated teacher"
     let claim =
       isAccuracy
       ? "the accuracy is at least \(least(agreement)) on"
-      : "the teacher agrees on at least \(least(agreement)) of"
+      : "\(teacher) agrees on at least \(least(agreement)) of"
     var text = "At \(confidence) % confidence, \(claim) \(images)"
     for (name, share) in recall.sorted(by: <) {
       text += ", and the recall of \(name) is at least \(least(share))"
     }
-    let withoutSample = ", by \(isAccuracy ? "your" : "its") own answers alone."
+    let withoutSample = ", by \(isAccuracy ? "your own" : "its") answers alone."
     text += drawn == 0 ? withoutSample : " (checked on a random sample of \(grouped(drawn)))."
+    if let corrections {
+      text +=
+        " The teacher's own replies may agree less often: \(grouped(corrections.count)) of its "
+        + "\(grouped(corrections.total)) answers about these images are corrected."
+    }
     if unanswered > 0 {
       let consequence =
         isAccuracy ? "your answer count as errors" : "the teacher's answer count as disagreements"

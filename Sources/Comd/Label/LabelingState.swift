@@ -64,7 +64,9 @@ struct LabelingState: Sendable {
     known.teacher = try asked.replies(reporter)
     for image in trainingAnswers.all + review.drawn {
       let content = image.digest.contentID
-      if let answer = image.teacher { known.teacher[content] = .answer(answer) }
+      if let answer = image.teacher {
+        known.teacher[content] = .answer(answer, isCorrected: image.isCorrected == true)
+      }
       if let label = image.label { known.labels[content] = label }
       if image.isIncomplete == true { known.incomplete.insert(content) }
     }

@@ -13,6 +13,8 @@ struct AnswerLine {
     case unanswered
     /// A reviewer has found the answer wrong, without giving the right one.
     case rejected
+    /// Calibration has put this choice in the place of the teacher's own.
+    case corrected
   }
 
   /// The path below the folder of images.
@@ -66,5 +68,6 @@ extension AnswerLine {
     }
     if members["truncated"] == .bool(true) { marks.append(.truncated) }
     if members["fallback"] != nil { marks.append(.unanswered) }
+    if members["corrected"] == .bool(true) { marks.append(.corrected) }
   }
 }

@@ -79,6 +79,7 @@ struct AnswerOutput: Sendable {
       try classFolders.write(lines, to: partial, reporter)
     } else {
       try writeFile(lines, to: partial)
+      if format == .csv { try addByteOrderMark(to: partial) }
     }
     // The user may have made the output private.
     var earlier = stat()
@@ -106,6 +107,19 @@ struct AnswerOutput: Sendable {
       buffer = []
     }
     try file.write(contentsOf: buffer)
+    try file.synchronize()
+  }
+
+  /// Only the whole text shows whether a CSV file needs the mark, and it may not fit in memory.
+  private func addByteOrderMark(to partial: String) throws {
+    let text = try Data(contentsOf: URL(filePath: partial), options: .alwaysMapped)
+    let mark = byteOrderMark(forCSV: text)
+    if mark.isEmpty { return }
+    // The mapping outlasts the file's name.
+    guard unlink(partial) == 0 else { throw FileError(partial, errno) }
+    let file = try openToAppend(partial)
+    try file.write(contentsOf: mark)
+    try file.write(contentsOf: text)
     try file.synchronize()
   }
 

@@ -242,7 +242,7 @@ actor FallbackTeacher {
     if answer.isTruncated {
       kept.skipTruncated()
     } else {
-      kept.add(task.value(of: answer.text), about: image)
+      kept.add(task.value(of: answer.text), about: image, isCorrected: answer.isCorrected)
     }
     let agrees = task.agree(own.answer, answer.text)
     if let finding = stored.audit.add(reason, confidence: confidence, agrees: agrees) {

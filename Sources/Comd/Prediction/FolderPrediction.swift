@@ -4,6 +4,7 @@ import ComdDomain
 import Foundation
 import ComdJSON
 import ComdStore
+import ComdTasks
 
 /// The files of a folder that got no line in a file of predictions.
 public struct SkippedFiles: Codable, Equatable, Sendable {
@@ -162,6 +163,11 @@ struct FolderPrediction: Sendable {
     if tally.truncated > 0 {
       reporter.warning("\(tally.truncated) answers reached the token limit; see --max-new-tokens")
     }
+    if let corrections = Corrections(count: tally.corrected, of: tally.fromTeacher) {
+      // A fallback is asked as in the student's run, whatever this command's flags are.
+      let remedy = hasFallback ? "" : "; for its own answers, pass --no-calibration and a new --out"
+      reporter.warning(corrections.sentence + " They are marked `corrected`\(remedy)")
+    }
     if tally.marked > 0 {
       reporter.warning(
         "\(tally.marked) answers are the student's although it was unsure; they have `fallback` in "
@@ -190,6 +196,7 @@ private struct Tally {
   var images = 0
   var truncated = 0
   var fromTeacher = 0
+  var corrected = 0
   var marked = 0
 
   mutating func add(_ result: Result<Prediction, ComdError>, _ reporter: Reporter) {
@@ -203,6 +210,7 @@ private struct Tally {
     case .success(let prediction):
       if prediction.isTruncated { truncated += 1 }
       if prediction.source == .teacher { fromTeacher += 1 }
+      if prediction.isCorrected { corrected += 1 }
       if prediction.fallback != nil { marked += 1 }
     }
   }

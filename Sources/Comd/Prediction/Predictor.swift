@@ -31,6 +31,8 @@ public struct Prediction: Hashable, Sendable {
   public var probabilities: [String: Double]
   /// Whether the answer reached the token limit.
   public var isTruncated: Bool
+  /// Whether calibration has put this choice in the place of the teacher's own.
+  public var isCorrected: Bool
   public var fallback: FallbackFailure?
   package var reply: GenerationResult
   /// Of the image, in a file of predictions.
@@ -41,6 +43,7 @@ public struct Prediction: Hashable, Sendable {
   init(_ answer: TaskAnswer?, _ reply: GenerationResult, from source: Source, to task: ImageTask) {
     self.answer = answer?.text ?? ""
     isTruncated = answer?.isTruncated ?? false
+    isCorrected = answer?.isCorrected ?? false
     self.reply = reply
     self.source = source
     isValid = answer != nil
@@ -60,7 +63,8 @@ public struct Prediction: Hashable, Sendable {
       ("fallback", fallback.map { .string($0.rawValue) }),
       ("probabilities", choices.isEmpty ? nil : .members(choices)),
       ("invalid", isValid ? nil : .bool(true)),
-      ("truncated", isTruncated ? .bool(true) : nil), ("digest", digest?.json),
+      ("truncated", isTruncated ? .bool(true) : nil),
+      ("corrected", isCorrected ? .bool(true) : nil), ("digest", digest?.json),
     ]
     return .members(members.compactMap { name, value in value.map { (name, $0) } })
   }

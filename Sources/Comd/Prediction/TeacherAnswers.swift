@@ -46,7 +46,7 @@ final class TeacherAnswers {
   }
 
   /// A failure is logged once, and ends the keeping, not the predictions.
-  func add(_ answer: JSONValue, about image: InputImage) {
+  func add(_ answer: JSONValue, about image: InputImage, isCorrected: Bool = false) {
     guard !hasStopped, written.insert(image.digest).inserted else { return }
     do {
       var members: [(String, JSONValue)] = []
@@ -55,6 +55,7 @@ final class TeacherAnswers {
       }
       members.append(("answer", answer))
       members.append(("source", .string("teacher")))
+      if isCorrected { members.append(("corrected", .bool(true))) }
       members.append(("digest", image.digest.json))
       try file.appendLine(.members(members), to: path)
     } catch {

@@ -117,10 +117,11 @@ extension ReviewState {
     var answers: [Digest: String] = [:]
     for image in run.all where image.teacher != nil { answers[image.digest] = image.teacher }
     var referenced = ReferencedAnswers(in: store.ledger, task: task)
-    for image in drawn {
+    for (index, image) in drawn.enumerated() {
       guard let reference = references[image.digest.hex] else { continue }
       guard let answer = try referenced.answer(at: reference) else { throw damaged }
       answers[image.digest] = answer.text
+      drawn[index].isCorrected = answer.isCorrected ? true : nil
     }
     setTeacherAnswers(answers)
   }

@@ -119,6 +119,7 @@ private struct Preview: Sendable {
         let (answer, reply) = try await model.answer(stored.image(item))
         row.promptTokens = reply.promptTokens
         row.answer = answer.text
+        if answer.isCorrected { row.corrected = true }
         row.confidence = task.definition.zeroShotConfidence(of: answer)
         if answer.isTruncated { row.problem = "it reached --max-new-tokens" }
       } catch ComdError.unanswered(let reason) {
@@ -190,6 +191,11 @@ private struct Preview: Sendable {
       let correctCount = findings.answers.count(where: isCorrect)
       lines.append("The teacher gets \(correctCount) of \(labeledCount) labels right.")
     }
+    let answered = findings.answers.filter { $0.answer != nil }
+    let correctedCount = answered.count(where: { $0.corrected == true })
+    if let corrections = Corrections(count: correctedCount, of: answered.count) {
+      lines.append(corrections.sentence + " To use its own answers, pass --no-calibration.")
+    }
     return lines + (findings.secondOpinion?.sentences ?? []) + findings.sentences(settings)
   }
 
@@ -204,7 +210,8 @@ private struct Preview: Sendable {
         try? thumbnail(stored.image(item).read(), name: item.name, mapping: task.pixelMapping),
         name: item.name,
         [
-          ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
+          (row.corrected == true ? "teacher, corrected" : "teacher", row.answer),
+          ("confidence", row.confidence.map(percent)),
           ("zero-shot classifier", row.classNames), ("label", row.label),
           ("problem", row.problem),
         ])

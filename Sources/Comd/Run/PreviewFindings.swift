@@ -17,6 +17,8 @@ struct PreviewFindings: Encodable {
     var instruction: String?
     /// Absent if the reply is invalid; `problem` then says why.
     var answer: String?
+    /// True if calibration has put the answer in the place of the teacher's own.
+    var corrected: Bool?
     var confidence: Double?
     var label: String?
     /// The zero-shot answer of the class names, where `secondOpinion` counts it as a disagreement.

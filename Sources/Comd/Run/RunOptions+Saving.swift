@@ -60,14 +60,15 @@ extension RunOptions {
         + "new run, name another folder with --dir")
   }
 
-  /// Refuses a file of instructions that is not JSON, before any model is downloaded.
+  /// Refuses a file of instructions that is unreadable or not JSON, before any model is downloaded.
   private func requireInstructionFormat() throws {
     guard let instructions else { return }
     var file = InstructionFile(instructions)
-    guard case .failure(let problem) = file.next(), !problem.isRecordProblem,
-      case .unknownFormat = problem.kind
-    else { return }
-    throw ComdError.invalidInput("\(problem)")
+    guard case .failure(let problem) = file.next(), !problem.isRecordProblem else { return }
+    switch problem.kind {
+    case .unreadable, .unknownFormat: throw ComdError.invalidInput("\(problem)")
+    default: return
+    }
   }
 
   private static func canReplace(

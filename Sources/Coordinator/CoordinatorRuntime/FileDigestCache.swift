@@ -364,10 +364,10 @@ private struct FileStatus {
   init(_ file: String) throws {
     var status = stat()
     guard stat(file, &status) == 0 else {
-      throw CocoaError(.fileReadNoSuchFile, userInfo: [NSFilePathErrorKey: file])
+      throw BlobError.io(path: file, reason: String(cString: strerror(errno)))
     }
     guard status.st_mode & S_IFMT == S_IFREG else {
-      throw CocoaError(.fileReadUnknown, userInfo: [NSFilePathErrorKey: file])
+      throw BlobError.io(path: file, reason: "it is not a regular file")
     }
     size = Int64(status.st_size)
     changed = Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9

@@ -1,4 +1,4 @@
-import ComdDomain
+public import ComdDomain
 
 /// Selects the validation set, which is never trained on and measures each iteration's progress.
 ///
@@ -7,9 +7,13 @@ import ComdDomain
 /// such as a few-shot example. Text-only instructions stay together if they begin with the same
 /// user message.
 ///
-/// - Parameter count: the minimum number of instructions; the last image may add a few.
+/// - Parameters:
+///   - count: the minimum number of instructions, if there are enough. The last image may add some.
+///   - trainedBefore: images that an earlier student was trained on, which are never selected.
 /// - Returns: their indices in `drafts`.
-public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64) -> Set<Int> {
+public func validation(
+  _ count: Int, of drafts: [InstructionDraft], seed: UInt64, trainedBefore: Set<Digest> = []
+) -> Set<Int> {
   if count <= 0 { return [] }
   let imageLists = Set(drafts.map(\.images).filter { $0.count > 1 })
   var uses: [Digest: Int] = [:]
@@ -22,8 +26,10 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
     return place
   }
   var firstUse: [PromptPart: Int] = [:]
+  var known: Set<Int> = []
   for (place, draft) in drafts.enumerated() {
     let images = draft.images.filter { uses[$0, default: 0] <= max(2, imageLists.count / 2) }
+    if !trainedBefore.isDisjoint(with: images) { known.insert(place) }
     let opening = draft.instruction.messages.first { $0.role == .user }?.text ?? ""
     for content in images.isEmpty ? [.text(opening)] : images.map(PromptPart.image) {
       let own = root(place)
@@ -37,7 +43,7 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
   var chosen: Set<Int> = []
   // Keep at least one group for training, and any group that is most of the data.
   for group in random.shuffled(groups.map(\.value)).dropLast()
-  where chosen.count < count && 2 * group.count <= drafts.count {
+  where chosen.count < count && 2 * group.count <= drafts.count && known.isDisjoint(with: group) {
     chosen.formUnion(group)
   }
   return chosen

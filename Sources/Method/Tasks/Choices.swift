@@ -1,3 +1,4 @@
+import ComdDomain
 import ComdModelTypes
 import Foundation
 
@@ -50,6 +51,19 @@ public struct Choices: Hashable, Sendable {
 
   func isDistribution(_ logprobs: [Float]) -> Bool {
     [names.count, spellings.count].contains(logprobs.count)
+  }
+
+  /// The index of the class that a model itself has chosen.
+  ///
+  /// An endpoint names one, which need not be the most probable. A local model only scores the
+  /// spellings.
+  ///
+  /// - Precondition: the reply has the logprobs of the choices.
+  func ownChoice(in reply: GenerationResult) -> Int {
+    let scoresNames = reply.choiceLogprobs.count == names.count
+    if scoresNames, let named = names.firstIndex(of: reply.text) { return named }
+    let all = probabilities(reply.choiceLogprobs)
+    return all.indices.reduce(0) { all[$1] > all[$0] ? $1 : $0 }
   }
 
   /// The probability of each class: that of its spellings together, divided by its prior.

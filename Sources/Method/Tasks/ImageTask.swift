@@ -138,6 +138,8 @@ public struct TaskAnswer: Hashable, Sendable {
   public var probabilities: [Double] = []
   /// Whether the reply reached the token limit. A JSON document is complete even then.
   public var isTruncated = false
+  /// Whether calibration has put this choice in the place of the model's own.
+  public var isCorrected = false
 }
 
 // MARK: - Reading answers
@@ -149,8 +151,11 @@ extension ImageTask {
   public func answer(in reply: GenerationResult, prior: [Double]? = nil) -> TaskAnswer? {
     if let choices, choices.isDistribution(reply.choiceLogprobs) {
       let all = choices.probabilities(reply.choiceLogprobs, prior: prior)
-      let best = all.indices.reduce(0) { all[$1] > all[$0] ? $1 : $0 }
-      return TaskAnswer(text: choices.names[best], confidence: all[best], probabilities: all)
+      let own = choices.ownChoice(in: reply)
+      let best = prior == nil ? own : all.indices.reduce(own) { all[$1] > all[$0] ? $1 : $0 }
+      return TaskAnswer(
+        text: choices.names[best], confidence: all[best], probabilities: all,
+        isCorrected: best != own)
     }
     guard let text = withoutReasoning(reply.text).flatMap(canonical) else { return nil }
     if self.answer == .text, isRefusal(text) { return nil }

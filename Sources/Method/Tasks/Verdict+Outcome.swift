@@ -135,9 +135,15 @@ extension Verdict {
       classifier?.usesClassNames == true
       ? "The student knows at most the names of these answers"
       : "The student has not learned these answers"
-    return (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
-      + WeakClass.sentence("\(knowledge), which no training image has:", names)
-      + (secondOpinion?.sentences ?? [])
+    var sentences = (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
+    sentences += WeakClass.sentence("\(knowledge), which no training image has:", names)
+    sentences += secondOpinion?.sentences ?? []
+    if let corrections {
+      sentences.append(
+        corrections.sentence + " The student is trained on the corrected answers, and is compared "
+          + "with them. A run with --no-calibration uses the teacher's own.")
+    }
+    return sentences
   }
 
   /// Finds the classes that are significantly weak.

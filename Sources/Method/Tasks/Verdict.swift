@@ -193,6 +193,9 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var examples: [Example]?
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
+  /// The teacher's answers that calibration has corrected, among those about the training images
+  /// and the evaluated images; absent if there is none.
+  public var corrections: Corrections?
   public var trainingImages: Int
   /// Images of the folder that `max_teacher_requests` left unused.
   public var unusedImages = 0

@@ -1,6 +1,8 @@
 import ComdDistillation
 import ComdCoordinatorRuntime
+import ComdDatasets
 package import ComdDomain
+import ComdExecutors
 import Foundation
 import ComdBlobStore
 import ComdSettings
@@ -138,13 +140,19 @@ extension Ledger {
   }
 }
 
-/// Input files, other than models and images, whose contents affect a run's results.
+/// Input files, other than models and the run's images, whose contents affect its results.
 struct InputFiles: Sendable {
+  private enum Contents {
+    case files([String])
+    /// The images of class folders, each with the label that its folder gives it.
+    case labeledImages([LabelRecord])
+  }
+
   /// The key of the setting that names the files.
   let setting: String
   /// The files' description and path, for messages.
   let name: String
-  private let paths: [String]
+  private let contents: Contents
 
   /// - Parameters:
   ///   - path: a file, or a folder.
@@ -155,16 +163,34 @@ struct InputFiles: Sendable {
     let entries = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
     let included = entries.filter { entry in endings.contains { entry.hasSuffix($0) } }
     let isFolder = !endings.isEmpty && !entries.isEmpty
-    paths = isFolder ? included.sorted().map { path + "/" + $0 } : [path]
+    contents = .files(isFolder ? included.sorted().map { path + "/" + $0 } : [path])
+  }
+
+  init(_ setting: String, classFolders path: String, _ labels: [LabelRecord]) {
+    self.setting = setting
+    name = "labels in \(path)"
+    contents = .labeledImages(labels)
   }
 
   /// Their key in the fact `Fact.pinned`, where `setting` is the key of their name.
   fileprivate var key: String { "content of \(setting)" }
 
   /// Nil if a file is missing, for example before the teacher has generated the seed instructions.
+  /// The same goes for a pipe or a device, which the file's reader reports.
   fileprivate func digest(_ fileDigests: FileDigestCache) throws -> String? {
-    guard paths.allSatisfy({ FileManager.default.fileExists(atPath: $0) }) else { return nil }
-    let lines = try paths.map { "\(try fileDigests.digest(ofFile: $0).hex) \(lastPart(of: $0))\n" }
+    let lines: [String]
+    switch contents {
+    case .files(let paths):
+      guard paths.allSatisfy({ fileSize($0) != nil }) else { return nil }
+      lines = try paths.map { "\(try fileDigests.digest(ofFile: $0).hex) \(lastPart(of: $0))\n" }
+    case .labeledImages(let labels):
+      // Only an image's content and its class count, and not its name. One that cannot be read has
+      // no label, and is reported when the labels are read.
+      let pairs = concurrentMap(labels, chunk: 1) { record -> String? in
+        (try? fileDigests.digest(ofFile: record.image)).map { "\($0.hex) \(record.label)\n" }
+      }
+      lines = Set(pairs.compactMap(\.self)).sorted()
+    }
     return Digest(hashing: lines.joined().utf8).hex
   }
 }

@@ -8,6 +8,7 @@ import ComdBlobStore
 import ComdPromptEncoding
 import ComdSettings
 import ComdStore
+import Logging
 
 extension Preparation {
   /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
@@ -31,8 +32,7 @@ extension Preparation {
     progress.begin("hashing the \(role.rawValue)", unit: "files", total: paths.count)
     defer { progress.end() }
     do {
-      let manifest = try fileDigests.manifest(of: paths, in: folder) { [progress] in progress.add(1)
-      }
+      let manifest = try manifest(ofModelFiles: paths)
       let digest = try store.blobs.put(manifest.canonicalBytes)
       try store.pin(digest, as: role.rawValue, at: path)
       if let checked { try checkWeights(checked, role.rawValue, digest) }
@@ -41,6 +41,39 @@ extension Preparation {
     } catch let error as FormatError {
       throw PreparationError.model(path: key, what: "\(error)")
     }
+  }
+
+  /// The digest of all files of a classifier's encoder, with its text tower and its tokenizer.
+  func digest(ofEncoderAt path: String) throws -> Digest {
+    let weights = try TensorStore(folder: path).files
+    let metadata = modelMetadataFiles.map { path + "/" + $0 }.filter { fileSize($0) != nil }
+    let paths = weights + metadata
+    progress.begin("hashing the encoder", unit: "files", total: paths.count)
+    defer { progress.end() }
+    let digest = try manifest(ofModelFiles: paths).digest
+    try fileDigests.save()
+    return digest
+  }
+
+  /// Hashes the files of a model.
+  ///
+  /// The Hugging Face cache names a large file after its SHA-256, so damage to it shows here. That
+  /// is only a warning, because the user may have edited the file on purpose.
+  private func manifest(ofModelFiles paths: [String]) throws -> ModelManifest {
+    let manifest = try fileDigests.manifest(of: paths, in: folder) { [progress] in progress.add(1) }
+    for path in paths {
+      let file = URL(filePath: path).resolvingSymlinksInPath()
+      guard file.deletingLastPathComponent().lastPathComponent == "blobs",
+        let expected = Digest(hex: file.lastPathComponent),
+        try fileDigests.digest(ofFile: path) != expected
+      else { continue }
+      log.warning(
+        """
+        \(path) has been damaged or edited since it was downloaded, and is used as it is. To \
+        download it again, delete \(file.path), and start a new run
+        """)
+    }
+    return manifest
   }
 
   /// Checks that a local teacher still has the files that the run was started with.

@@ -53,7 +53,8 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
 
   let evaluated = inputs.benchmarks.flatMap(\.questions.items) + plan.validation
   plan.freshImages = try preparation.freshImages(for: pool, plan.requests, without: evaluated)
-  plan.completeFirstInstructions(pool, inputs.settings)
+  plan.completeFirstInstructions(
+    pool, inputs.settings, trainedBefore: try preparation.imagesTrainedBefore())
   preparation.announce(plan)
   plan.lookalikes = preparation.checkForLookalikes(
     validation: plan.validation.flatMap(\.images) + plan.validationImages,
@@ -111,7 +112,7 @@ extension InstructionPlan {
   /// If the user has few instructions, but more images and requests, the augmentor completes the
   /// validation set, and then gives the first iteration as many requests as any other.
   fileprivate mutating func completeFirstInstructions(
-    _ pool: [Instruction], _ settings: RunSettings
+    _ pool: [Instruction], _ settings: RunSettings, trainedBefore: Set<Digest>
   ) {
     let method = settings.method
     // Without unused images, further instructions are left to later iterations, if there are any.
@@ -127,9 +128,9 @@ extension InstructionPlan {
       let missing = DataSettings.usefulValidationSize - validation.count
       let affordable = (total - answers - method.requestsReservedForJudge) / 8
       let images = max(0, min(min(missing, affordable) / perImage, freshImages.count / 5))
-      validationImages = freshImages.suffix(images)
-      freshImages.removeLast(images)
-      total -= images * (perImage + 1)
+      validationImages = freshImages.filter { !trainedBefore.contains($0) }.suffix(images)
+      freshImages.removeAll(where: Set(validationImages).contains)
+      total -= validationImages.count * (perImage + 1)
       requests?.total = total
     }
 

@@ -67,7 +67,7 @@ extension Preparation {
     if count > drafts.count / 2, !drafts.isEmpty {
       throw PreparationError.validationSetTooLarge(count, of: drafts.count)
     }
-    let held = ComdDistillation.validation(count, of: drafts, seed: settings.method.seed)
+    let held = try holdOut(count, of: drafts)
     let trainedOn = drafts.indices.filter { !held.contains($0) }
     let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
     if pool.isEmpty {
@@ -82,6 +82,32 @@ extension Preparation {
     return ImportedPool(
       instructions: pool, validation: held.sorted().map { drafts[$0] }, records: total,
       skipped: skipped)
+  }
+
+  /// The images that must not be validated on, because this run continues from a student that was
+  /// trained on them, or from its results.
+  func imagesTrainedBefore() throws -> Set<Digest> {
+    try settings.imagesKnownToStudent().union(store.imagesOfEarlierRuns())
+  }
+
+  /// The indices of the validation instructions.
+  private func holdOut(_ count: Int, of drafts: [InstructionDraft]) throws -> Set<Int> {
+    let trainedBefore = try imagesTrainedBefore()
+    let held = ComdDistillation.validation(
+      count, of: drafts, seed: settings.method.seed, trainedBefore: trainedBefore)
+    let known = trainedBefore.intersection(drafts.lazy.flatMap(\.images)).count
+    guard known > 0, count > 0 else { return held }
+    let reason = "an earlier student was trained on \(known) of the instructions' images"
+    if held.count < count {
+      log.warning(
+        """
+        \(reason), so only \(held.count) instructions are left for validation instead of \(count). \
+        To measure this student on more, add new images
+        """)
+    } else {
+      log.notice("\(reason), so these are not used for validation")
+    }
+    return held
   }
 
   private func tell(of pool: [Instruction]) {

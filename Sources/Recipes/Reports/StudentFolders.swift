@@ -26,8 +26,13 @@ struct StudentFolders {
   func save(adding files: [String: [UInt8]]) throws {
     let best = try store.savedStudent(validation: inputs.validationIndex)
     let template = try store.chatTemplate().map { ["chat_template.jinja": Array($0.utf8)] } ?? [:]
-    for export in try store.trainings().compactMap(\.export) {
-      let manifest = try store.adding(template, to: store.manifest(of: export.model))
+    var trainedOn = try inputs.settings.imagesKnownToStudent()
+    for training in try store.trainings() {
+      guard let export = training.export else { continue }
+      trainedOn.formUnion(try store.images(trainedOnIn: training.plan))
+      var ownFiles = template
+      if !trainedOn.isEmpty { ownFiles[TrainedImages.fileName] = TrainedImages.encode(trainedOn) }
+      let manifest = try store.adding(ownFiles, to: store.manifest(of: export.model))
       let place = folder.student(iteration: export.training.iteration)
       guard export == best else {
         try save(manifest, at: place)

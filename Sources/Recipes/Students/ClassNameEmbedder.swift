@@ -50,14 +50,17 @@ final class ClassNameEmbedder {
   private func embeddings(
     _ config: TextTowerConfig, of extractor: FeatureExtractor, on compute: Compute
   ) throws -> [[Float]] {
-    let addresses = captions.map { address(of: $0, extractor) }
+    // The extractor's digest covers only the vision tower.
+    let model = try task.inputs.preparation.digest(ofEncoderAt: extractor.source)
+    let addresses = captions.map { address(of: $0, in: model) }
     let ledger = task.store.ledger
     let present = try ledger.known(addresses)
     let missing = zip(captions, addresses).filter { !present.contains($1) }.map(\.0)
     if !missing.isEmpty {
       let tower = try TextTower(config, folder: extractor.source, on: compute)
-      try embed(Set(missing).sorted(), with: tower, of: extractor)
+      try embed(Set(missing).sorted(), with: tower, of: model, at: extractor.source)
     }
+    try task.store.pin(model, as: "text tower of \(extractor.modelName)", at: extractor.source)
     let stored = try ledger.results(for: addresses)
     return try addresses.map { address in
       guard let values = stored[address]?.features, values.count == config.embeddingSize else {
@@ -67,7 +70,7 @@ final class ClassNameEmbedder {
     }
   }
 
-  private func embed(_ texts: [String], with tower: TextTower, of extractor: FeatureExtractor)
+  private func embed(_ texts: [String], with tower: TextTower, of model: Digest, at path: String)
     throws
   {
     if let long = texts.first(where: tower.truncates) {
@@ -82,21 +85,20 @@ final class ClassNameEmbedder {
       let embeddings = try tower.embeddings(of: batch)
       guard embeddings.joined().allSatisfy(ClosedRange.features.contains) else {
         throw FormatError(
-          file: extractor.source, subject: "the text tower",
+          file: path, subject: "the text tower",
           problem: .malformed(found: "an embedding that is not finite"), expected: "numbers",
           remedy: "download the model again")
       }
       let results = embeddings.map {
         GenerationResult(text: "", tokens: [], stop: .stopToken, promptTokens: 0, features: $0)
       }
-      let addresses = batch.map { address(of: $0, extractor) }
+      let addresses = batch.map { address(of: $0, in: model) }
       try task.store.ledger.keep(derived: Array(zip(addresses, results)))
     }
   }
 
-  /// The extractor's digest covers only the vision tower, so the model's name counts too.
-  private func address(of text: String, _ extractor: FeatureExtractor) -> Digest {
-    Digest(hashing: "text embedding\0\(extractor.model.hex)\0\(extractor.modelName)\0\(text)".utf8)
+  private func address(of text: String, in model: Digest) -> Digest {
+    Digest(hashing: "text embedding\0\(model.hex)\0\(text)".utf8)
   }
 }
 

@@ -21,6 +21,8 @@ package struct RunAnswers: Sendable {
     package var label: String?
     /// True if the teacher was asked, but its reply is invalid, truncated or retracted.
     package var isIncomplete: Bool?
+    /// True if calibration has put `teacher` in the place of the teacher's own choice.
+    package var isCorrected: Bool?
 
     package init(name: String, digest: Digest) {
       self.name = name
@@ -63,8 +65,11 @@ package struct RunAnswers: Sendable {
     for example in try stored.teacherExamples() where !example.isTruncated {
       taught[example.image.digest] = example.answer
     }
-    let training = split.training.map {
-      Image($0, teacher: taught[$0.digest], wasAsked: $0.label == nil)
+    let corrected = try stored.correctedImages()
+    let training = split.training.map { item in
+      var image = Image(item, teacher: taught[item.digest], wasAsked: item.label == nil)
+      if corrected.contains(item.digest) { image.isCorrected = true }
+      return image
     }
     var answers = RunAnswers(
       folder: source.folder, seed: source.seed, validation: [], evaluated: [], training: training)
@@ -79,6 +84,7 @@ package struct RunAnswers: Sendable {
         source.task.answer == .text && stored.teacher[item]?.stop.isTruncated == true
       var image = Image(row.image, teacher: isTruncated ? nil : row.teacher, wasAsked: true)
       image.student = row.student?.text
+      if corrected.contains(image.digest) { image.isCorrected = true }
       if row.isValidation, row.image.group.map({ seenGroups.insert($0).inserted }) ?? true {
         answers.validation.append(image)
       } else {

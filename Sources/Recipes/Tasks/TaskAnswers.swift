@@ -43,6 +43,27 @@ struct TaskAnswers {
       teacher: teacher, untrained: baseline ?? student, student: student)
   }
 
+  /// The teacher's valid answers that are published, by image: those about the evaluated images,
+  /// and about the training images of the iterations up to this one.
+  func teacherAnswers(upTo iteration: Int = .max) throws -> [Digest: TaskAnswer] {
+    var replies: [Digest: GenerationResult] = [:]
+    for (item, image) in plan.split.evaluation.enumerated() {
+      replies[image.digest] = teacher[item]
+    }
+    let trainingReplies = try store.results(of: .imageAnswers)
+    for image in try store.trainingImages(upTo: iteration) {
+      replies[image.digest] = trainingReplies[image.number]
+    }
+    let prior = teacherPrior.prior
+    return replies.compactMapValues { validation.task.answer(in: $0, prior: prior) }
+  }
+
+  /// The images whose answer calibration has corrected.
+  func correctedImages() throws -> Set<Digest> {
+    if teacherPrior.prior == nil { return [] }
+    return try Set(teacherAnswers().filter(\.value.isCorrected).keys)
+  }
+
   /// The teacher's valid answers about the training images of the iterations up to this one. An
   /// image with a label has none.
   ///

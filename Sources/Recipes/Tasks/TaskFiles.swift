@@ -2,7 +2,7 @@ import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
 import ComdFormats
-import Foundation
+package import Foundation
 import ComdSettings
 import ComdStore
 package import ComdTasks
@@ -97,29 +97,46 @@ extension TaskResults {
 
   /// Writes both models' answers as a table with a column `label`, which `--labels` reads. That
   /// has this run's human labels for the images of its folder, so that the next run keeps them.
+  /// If calibration has corrected some of the teacher's answers, a column `note` marks them.
   ///
   /// An existing file is kept: the user may have filled it in.
   func writeReviewTable(to path: String) throws {
     if FileManager.default.fileExists(atPath: path) { return }
+    let corrected = try answers.correctedImages()
     func line(
-      _ image: String, _ split: String, _ answers: String?..., label: TaskSplit.Label? = nil
+      _ name: String, _ image: Digest, _ split: String, teacher: String? = nil,
+      student: String? = nil, label: TaskSplit.Label? = nil
     ) -> String {
-      let human = label.flatMap { $0.isHuman && !image.hasPrefix("/") ? $0.text : nil }
-      let cells =
-        [csvCell(image, isPath: true), csvCell(split)] + answers.map { csvCell($0 ?? "") }
-      return cells.joined(separator: ",") + "," + (human.map { csvCell($0, isExact: true) } ?? "")
-        + "\n"
+      let human = label.flatMap { $0.isHuman && !name.hasPrefix("/") ? $0.text : nil }
+      var cells = [csvCell(name, isPath: true), csvCell(split), csvCell(teacher ?? "")]
+      if !corrected.isEmpty { cells.append(corrected.contains(image) ? "corrected" : "") }
+      cells.append(csvCell(student ?? ""))
+      cells.append(human.map { csvCell($0, isExact: true) } ?? "")
+      return cells.joined(separator: ",") + "\n"
     }
-    var lines = evaluated.map {
-      line($0.image.name, "validation", $0.teacher, $0.student?.text, label: $0.image.label)
+    var lines = ["image,split,teacher,\(corrected.isEmpty ? "" : "note,")student,label\n"]
+    lines += evaluated.map { row in
+      line(
+        row.image.name, row.image.digest, "validation", teacher: row.teacher,
+        student: row.student?.text, label: row.image.label)
     }
-    lines += try answers.teacherExamples().map { line($0.image.name, "training", $0.answer, nil) }
+    lines += try answers.teacherExamples().map {
+      line($0.image.name, $0.image.digest, "training", teacher: $0.answer)
+    }
     lines += plan.split.training.compactMap { image in
-      image.label.map { line(image.name, "training", nil, nil, label: $0) }
+      image.label.map { line(image.name, image.digest, "training", label: $0) }
     }
-    try Data(("image,split,teacher,student,label\n" + lines.joined()).utf8)
-      .write(to: URL(filePath: path), options: .atomic)
+    let table = Data(lines.joined().utf8)
+    try (byteOrderMark(forCSV: table) + table).write(to: URL(filePath: path), options: .atomic)
   }
+}
+
+/// The bytes that go before the text of a CSV file.
+///
+/// Excel takes a file for UTF-8 only if it has a byte order mark. ASCII needs none, and gets none
+/// because many other programs take the mark for a part of the first column's name.
+package func byteOrderMark(forCSV text: Data) -> Data {
+  text.allSatisfy { $0 < 0x80 } ? Data() : Data([0xef, 0xbb, 0xbf])
 }
 
 /// A cell of a CSV file, changed so that no spreadsheet runs it as a formula.

@@ -57,9 +57,7 @@ struct TaskLabels {
 
   /// The records of a file, without the student's own answers.
   private func usableRecords(in path: String, _ log: Logger) -> [Result<LabelRecord, DataProblem>] {
-    let all = readLabels(path, encoding: settings.reading.encoding) {
-      task.definition.canonicalLabel($0) != nil
-    }
+    let all = decodedRecords(in: path, log)
     if all.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
     let records = all.filter { (try? $0.get())?.source != .student }
     if records.count < all.count {
@@ -78,6 +76,42 @@ struct TaskLabels {
         """)
     }
     return records
+  }
+
+  /// The records of a file, in its own encoding.
+  ///
+  /// Excel saves a CSV file in the code page of the system. If the labels are classes, that is the
+  /// encoding in which the most records have a known class and image. Free text gives no such
+  /// evidence, so its encoding is never guessed.
+  private func decodedRecords(in path: String, _ log: Logger) -> [Result<LabelRecord, DataProblem>]
+  {
+    func isLabel(_ text: String) -> Bool { task.definition.canonicalLabel(text) != nil }
+    func isUndecodable(_ result: Result<LabelRecord, DataProblem>) -> Bool {
+      guard case .failure(let problem) = result, case .notText = problem.kind else { return false }
+      return true
+    }
+    func usable(_ results: [Result<LabelRecord, DataProblem>]) -> Int {
+      let origin = predictedFolder(of: path)
+      return results.compactMap { try? $0.get() }.count { record in
+        isLabel(record.label)
+          && (try? lookup.names(of: record, in: path, predictedIn: origin)) != nil
+      }
+    }
+
+    let configured = settings.reading.encoding
+    let records = readLabels(path, encoding: configured, isLabel: isLabel)
+    guard configured == .utf8, task.definition.heads != nil, records.contains(where: isUndecodable)
+    else { return records }
+    var best = (encoding: configured, records: records, usable: usable(records))
+    for encoding in [TextEncoding.windows1252, .shiftJIS, .gb18030, .eucKR, .big5] {
+      let decoded = readLabels(path, encoding: encoding, isLabel: isLabel)
+      let count = usable(decoded)
+      if count > best.usable { best = (encoding, decoded, count) }
+    }
+    if best.encoding != configured {
+      log.notice("\(path) is not UTF-8, and is read as \(best.encoding.rawValue)")
+    }
+    return best.records
   }
 
   /// The records of one file, matched with the images.

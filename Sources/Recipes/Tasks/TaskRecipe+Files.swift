@@ -13,8 +13,15 @@ import Logging
 // card and a table for review.
 extension TaskRecipe {
   var pinnedFiles: [InputFiles] {
-    let labelFiles = task.labels.filter { labelFolder($0) != $0 }
-    return labelFiles.enumerated().map { InputFiles("task.labels.\($0)", "labels", $1) }
+    let files = task.labels.filter { labelFolder($0) != $0 }
+    let folders = task.labels.filter { labelFolder($0) == $0 }
+    let fromFiles = files.enumerated().map { InputFiles("task.labels.\($0)", "labels", $1) }
+    let fromFolders = folders.enumerated().map { index, folder in
+      let labels = readLabels(folder) { task.definition.canonicalLabel($0) != nil }
+      return InputFiles(
+        "task.labels.folders.\(index)", classFolders: folder, labels.compactMap { try? $0.get() })
+    }
+    return fromFiles + fromFolders
   }
 
   /// If the earlier run has a task, this one keeps its validation images.

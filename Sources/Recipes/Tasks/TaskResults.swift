@@ -56,6 +56,8 @@ struct TaskResults {
     verdict.classifier = student.classifier
     verdict.examples = try examples()
     verdict.unusedImages = split.unused
+    let taught = try answers.teacherAnswers(upTo: answers.savedIteration).values
+    verdict.corrections = Corrections(count: taught.count(where: \.isCorrected), of: taught.count)
     let reviewedOpinion: SecondOpinion? = try store.value(RunStore.reviewedOpinionFact)
     verdict.setSecondOpinion(reviewedOpinion ?? student.secondOpinion)
     verdict.setReview(try store.value(RunStore.reviewFact))

@@ -30,6 +30,16 @@ struct ValidationSetTests {
     #expect(held.count == 10 && Set(held.map { $0 % 50 }).count == 5)
   }
 
+  @Test("has no image that an earlier student was trained on, except one that most prompts show")
+  func trainedBefore() {
+    let trained = Set((0..<30).map(imageDigest) + [imageDigest(100)])
+    for shared in [[], [100]] as [[UInt64]] {
+      let drafts = (0..<40).map { question("Q", about: shared + [$0]) }
+      let held = validation(20, of: drafts, seed: 1, trainedBefore: trained)
+      #expect(held.count >= 9 && held.isSubset(of: 30..<40))
+    }
+  }
+
   @Test("leaves some training data")
   func limits() {
     #expect(validation(9, of: [question("A", about: [1])], seed: 1) == [])

@@ -94,6 +94,21 @@ struct TaskExampleTests {
     #expect(TaskExample(images[0], reply: testResult("A dog."), to: task, prior: nil) == nil)
   }
 
+  @Test("is the choice that an endpoint has named, unless it is marked as corrected")
+  func ownChoice() throws {
+    let task = try choiceTask()
+    var reply = choice(-0.9)
+    #expect(task.answer(in: reply, prior: [0.5, 0.5])?.isCorrected == false)
+    #expect(task.answer(in: reply, prior: [0.8, 0.2])?.isCorrected == true)
+
+    // A server that samples may name the less probable choice.
+    reply.text = "b"
+    let own = try #require(task.answer(in: reply))
+    #expect(own.text == "b" && !own.isCorrected)
+    let corrected = try #require(task.answer(in: reply, prior: [0.5, 0.5]))
+    #expect(corrected.text == "a" && corrected.isCorrected)
+  }
+
   @Test("is truncated at the token limit only if it is free text")
   func truncated() throws {
     let reply = GenerationResult(text: "a", tokens: [1], stop: .maxTokens, promptTokens: 1)

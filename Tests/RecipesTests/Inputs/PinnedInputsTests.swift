@@ -1,4 +1,5 @@
 import ClusterFixtures
+import ComdBlobStore
 import ComdCoordinatorCore
 import ComdDatasets
 import ComdDistillation
@@ -75,6 +76,36 @@ struct PinnedInputsTests {
     // Restore the content, with a new modification time.
     try write(before + " ", file)
     _ = try await start()
+  }
+
+  @Test("is reported as a pipe if it is one")
+  func pipe() async throws {
+    defer { cluster.remove() }
+    let file = cluster.folder + "/instructions.json"
+    try FileManager.default.removeItem(atPath: file)
+    mkfifo(file, 0o600)
+    let error = await #expect(throws: (any Error).self) { try await read() }
+    #expect(String(describing: error).contains("it is a pipe"))
+  }
+
+  @Test("gets a warning if it is a model's file in the Hugging Face cache")
+  func damagedDownload() async throws {
+    defer { cluster.remove() }
+    let files = FileManager.default
+    let weights = cluster.folder + "/teacher/model.safetensors"
+    let blob = try cluster.folder + "/blobs/" + Digest(ofFile: weights).hex
+    try files.createDirectory(atPath: cluster.folder + "/blobs", withIntermediateDirectories: true)
+    try files.moveItem(atPath: weights, toPath: blob)
+    try files.createSymbolicLink(atPath: weights, withDestinationPath: blob)
+    func warns() async throws -> Bool {
+      try await start { try RunInputs($0) }.said.contains { $0.contains("damaged or edited") }
+    }
+    #expect(try await !warns())
+
+    var bytes = try Data(contentsOf: URL(filePath: blob))
+    bytes[bytes.count - 4] ^= 1
+    try bytes.write(to: URL(filePath: blob))
+    #expect(try await warns())
   }
 
   @Test("skips its instructions if it is an image, and aborts if most images changed")

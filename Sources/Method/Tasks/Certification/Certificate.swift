@@ -23,6 +23,9 @@ public struct Certificate: Codable, Equatable, Sendable {
   public var unanswered: Int
   /// Whether so many images get no answer that the target cannot be reached.
   public var isHopeless: Bool
+  /// Nil unless calibration has corrected some of the teacher's answers about these images. The
+  /// agreement and the recall are then with the corrected answers, and not with the teacher's own.
+  public var corrections: Corrections?
 
   /// The share of `risk` that belongs to one random sample. All shares add up to `risk`, so a new
   /// sample may begin at any time and for any reason (Bonferroni).

@@ -25,13 +25,13 @@ public struct FolderCertification: Sendable {
   /// The answer about an image that goes into the output.
   public enum FinalAnswer: Equatable, Sendable {
     case human(String)
-    case teacher(String, isTruncated: Bool)
+    case teacher(String, isTruncated: Bool, isCorrected: Bool)
     /// The text is nil if the student's reply is invalid.
     case student(String?, teacherFailed: Bool)
 
     public var text: String? {
       switch self {
-      case .human(let text), .teacher(let text, _): text
+      case .human(let text), .teacher(let text, _, _): text
       case .student(let text, _): text
       }
     }
@@ -199,7 +199,23 @@ public struct FolderCertification: Sendable {
 
   /// A certificate for each batch that has images without a human label, the oldest first.
   public var certificates: [Certificate] {
-    certifiers.map { $0.certificate(answers) }.filter { $0.images > 0 }
+    let all = certifiers.map { certifier in
+      var certificate = certifier.certificate(answers)
+      certificate.corrections = corrections(among: certifier.members.map(\.folderIndex))
+      return certificate
+    }
+    return all.filter { $0.images > 0 }
+  }
+
+  private func corrections(among images: [Int]) -> Corrections? {
+    var corrected = 0
+    var answered = 0
+    for index in images {
+      guard case .teacher(_, _, let isCorrected) = finalAnswer(about: index) else { continue }
+      answered += 1
+      if isCorrected { corrected += 1 }
+    }
+    return Corrections(count: corrected, of: answered)
   }
 
   /// The indices of the images that are in a random sample.
@@ -217,7 +233,8 @@ public struct FolderCertification: Sendable {
     let content = folder.contents[index]
     if let label = answers.labels[content] { return .human(label) }
     switch answers.teacher[content] {
-    case .answer(let text, let isTruncated): return .teacher(text, isTruncated: isTruncated)
+    case .answer(let text, let isTruncated, let isCorrected):
+      return .teacher(text, isTruncated: isTruncated, isCorrected: isCorrected)
     case .unanswered: return .student(folder.answer(about: index), teacherFailed: true)
     case nil: return .student(folder.answer(about: index), teacherFailed: false)
     }

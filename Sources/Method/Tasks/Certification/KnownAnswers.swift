@@ -4,15 +4,15 @@ public typealias ContentID = UInt64
 
 /// What the teacher has said about an image.
 public enum TeacherReply: Equatable, Sendable {
-  /// The text has the canonical form of `TaskAnswer.text`.
-  case answer(String, isTruncated: Bool = false)
+  /// The values are those of a `TaskAnswer`.
+  case answer(String, isTruncated: Bool = false, isCorrected: Bool = false)
   /// The teacher refused, failed, or wrote something that is not of the task's type.
   case unanswered
 
   /// The answer's text, or nil if there is no answer.
   public var text: String? {
     switch self {
-    case .answer(let text, _): text
+    case .answer(let text, _, _): text
     case .unanswered: nil
     }
   }

@@ -20,6 +20,8 @@ struct TaskHistory {
   let previous: TaskPlan?
   /// The splits of the student's runs; nil if one of those runs cannot be found.
   let studentSplits: [TaskSplit]?
+  /// The images that the student has been trained on, in any kind of run.
+  let trainedBefore: Set<Digest>
   /// The names of the images that a preview has paid for. If the folder has changed since, they are
   /// no longer first in the random order.
   let previewed: Set<String>
@@ -40,7 +42,10 @@ struct TaskHistory {
     }
     previouslyAsked = Set(asked ?? [])
 
-    studentSplits = try splitsOfStudent(in: preparation.settings)
+    let splits = try splitsOfStudent(in: preparation.settings)
+    studentSplits = splits
+    trainedBefore = try preparation.settings.imagesKnownToStudent()
+      .union((splits ?? []).flatMap(\.training).map(\.digest))
 
     let preview = try preparation.store.taskPlan()?.split
     let previewImages = preview.map { $0.evaluation + $0.training } ?? []
@@ -50,7 +55,7 @@ struct TaskHistory {
   /// A digest that changes with the teacher and the prompt.
   var teacherAndPrompt: Digest { answers.fingerprint }
 
-  var studentTrainingImages: [TaskSplit.Item] { (studentSplits ?? []).flatMap(\.training) }
+  private var studentTrainingImages: [TaskSplit.Item] { (studentSplits ?? []).flatMap(\.training) }
 
   /// See `RunAnswers.seenBefore`.
   var seenBefore: [RunAnswers.Image] {

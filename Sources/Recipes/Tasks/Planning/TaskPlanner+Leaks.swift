@@ -28,6 +28,13 @@ extension TaskPlanner {
         "the student has been trained on the difficult images, and is measured on those that "
           + "were left. Start from the original student.")
     }
+    // A new validation set avoids these images, but that of `--results-from` is kept.
+    let known = validation.intersection(history.trainedBefore).count
+    if known > 0 {
+      reasons.append(
+        "the student has been trained on \(known) validation images of the earlier run. Start "
+          + "from the original student, or without --results-from.")
+    }
     if lookalikes > 0 {
       reasons.append(
         "\(lookalikes) validation images look like most others. If they are frames of a few "

@@ -142,7 +142,7 @@ final class TaskPlanner {
     request.validationSize = settings.data.validationSize
     request.method = settings.method
     request.previous = history.previous?.split
-    request.trainedBefore = Set(history.studentTrainingImages.map(\.digest))
+    request.trainedBefore = history.trainedBefore
     request.previewed = history.previewed
 
     // After classes were added, an earlier validation set would have to be paid for again.

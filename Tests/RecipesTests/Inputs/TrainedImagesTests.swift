@@ -1,0 +1,86 @@
+import ClusterFixtures
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import ComdTasks
+import Foundation
+import Testing
+
+@testable import ComdRecipes
+
+@Suite("The images that an earlier student was trained on")
+struct TrainedImagesTests {
+  private func makeRun(seed: Int) throws -> MemoryRun {
+    try MemoryRun(
+      TinyInputs(
+        instructions: 50, unusedImages: 60,
+        method: "iterations: 2, max_teacher_requests: 300, seed: \(seed)"))
+  }
+
+  private func validationImages(of run: MemoryRun) -> Set<Digest> {
+    Set(run.jobs(of: .evaluation(.teacher, set: 0, iteration: 0)).compactMap(\.request.image))
+  }
+
+  /// Gives the run's student the list, as if it were a copy of an earlier run's student.
+  private func setList(_ images: Set<Digest>, of run: MemoryRun) throws {
+    let file = run.settings.models.student.path + "/" + TrainedImages.fileName
+    try Data(TrainedImages.encode(images)).write(to: URL(filePath: file))
+  }
+
+  private func list(of run: MemoryRun) throws -> Set<Digest> {
+    try TrainedImages.read(ofModelAt: run.folder + "/student")
+  }
+
+  @Test("do not validate a run that continues from it, whose student lists them too")
+  func student() async throws {
+    let first = try makeRun(seed: 1)
+    let outcome = try await first.finish()
+    let saved = try #require(outcome.savedIteration)
+    let trained = try list(of: first)
+    #expect(trained == Set(outcome.tuningPools.prefix(saved).joined().flatMap(\.images)))
+
+    let second = try makeRun(seed: 2)
+    try setList(trained, of: second)
+    try await second.finish()
+    #expect(!validationImages(of: second).isEmpty)
+    #expect(validationImages(of: second).isDisjoint(with: trained))
+    #expect(try list(of: second).isStrictSuperset(of: trained))
+  }
+
+  @Test("do not validate a run that reuses its run's results", arguments: [1, 2])
+  func results(seed: Int) async throws {
+    let first = try makeRun(seed: 1)
+    let trained = Set(try await first.finish().cachePool.flatMap(\.images))
+
+    let second = try makeRun(seed: seed)
+    let store = try RunStore(folder: second.folder)
+    try CompetitiveRecipe().inherit(from: first.folder, into: store)
+    store.close()
+    try await second.finish()
+    #expect(!validationImages(of: second).isEmpty)
+    #expect(validationImages(of: second).isDisjoint(with: trained))
+    // The same settings still lead to the same requests, whose answers are paid for.
+    if seed == 1 { #expect(validationImages(of: second) == validationImages(of: first)) }
+  }
+
+  @Test("leave a run without validation, and with a warning, if it has no other images")
+  func nothingNew() async throws {
+    let run = try makeRun(seed: 1)
+    try setList(Set((0..<110).map(TinyInputs.image)), of: run)
+    #expect(try await run.finish().instructionVerdict == nil)
+    #expect(run.said.lines.contains { $0.contains("only 0 instructions are left for validation") })
+  }
+
+  @Test("do not validate a task either")
+  func task() async throws {
+    let run = try MemoryRun(
+      TinyInputs(images: 120, isClassifier: false, task: "max_teacher_requests: 100"))
+    let trained = Set((0..<60).map(TinyInputs.image))
+    try setList(trained, of: run)
+    try await run.finish()
+    #expect(!validationImages(of: run).isEmpty)
+    #expect(validationImages(of: run).isDisjoint(with: trained))
+  }
+}
