@@ -18,7 +18,7 @@ BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratc
 TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
-.PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
+.PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
 	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install \
 	site references llama-cpp ollama transformers kubernetes tensorboard arm64 pure-wheel
 
@@ -42,6 +42,7 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 	@command -v curl >/dev/null || scripts/packages.sh curl
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip 'SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter 'SimulationTests')
+	$(if $(ONLY),,scripts/recovery.py --comd $(COMD) --seeds 1..2)
 	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
@@ -103,6 +104,9 @@ simulate: dev ## run the deterministic cluster simulation (SEEDS=1..2000)
 damage: build ## test small runs with randomly corrupted inputs (SEEDS=1..100)
 	@scripts/damage.py --comd $(COMD) --seeds $${SEEDS:-1..100}
 
+recovery: build ## test that runs survive a failing server, kills and changed limits (SEEDS=1..15)
+	@scripts/recovery.py --comd $(COMD) --seeds $${SEEDS:-1..15}
+
 hostile: build ## attack small runs with a malicious worker and unauthenticated clients
 	swift build $(RELEASE) --product hostile-peer
 	@scripts/hostile.py --comd $(COMD) --peer .build/release/hostile-peer
@@ -154,7 +158,7 @@ bench: dev ## benchmark comd against its peers and write Benchmarks/RESULTS.md (
 	@Benchmarks/peers/setup.sh
 	@python3 Benchmarks/run.py --comd $(COMD) $(if $(QUICK),--quick) $(ROWS)
 
-check: lint site test-tools test sanitize fuzz simulate damage hostile ## run all pre-release checks
+check: lint site test-tools test sanitize fuzz simulate damage recovery hostile ## run all pre-release checks
 
 package: build ## build a Debian package for machines without Swift: dist/comd_*.deb
 	@scripts/packages.sh chrpath dpkg-dev python3

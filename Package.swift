@@ -136,17 +136,19 @@ let package = Package(
       settings: strict + unoptimized),
 
     // The paper as pure functions, readers of users' datasets, the scorers.
-    module("Method", "ComdDistillation", ["ComdDomain", "ComdChatTemplates"]),
+    module("Method", "ComdDistillation", ["ComdDomain", "ComdChatTemplates", "ComdJSON"]),
     module("Method", "ComdDatasets", ["ComdDomain", "ComdBlobStore", "ComdFormats", "ComdJSON"]),
     module(
       "Method", "ComdTasks",
       [
-        "ComdChatTemplates", "ComdDistillation", "ComdDomain", "ComdFormats", "ComdJSON",
-        "ComdModelTypes", "ComdSchemas",
+        "ComdChatTemplates", "ComdDistillation", "ComdDomain", "ComdEvaluation", "ComdFormats",
+        "ComdJSON", "ComdModelTypes", "ComdSchemas",
       ], settings: strict + optimized),
     module(
       "Method", "ComdProbing", ["ComdKernels", "ComdModelTypes"], settings: strict + optimized),
-    module("Method", "ComdEvaluation", ["ComdDomain", "ComdDistillation", "ComdDatasets"]),
+    module(
+      "Method", "ComdEvaluation",
+      ["ComdDatasets", "ComdDistillation", "ComdDomain", "ComdModelTypes"]),
 
     // The wire format and its transports.
     module("Protocol", "ComdExchangePlan", ["ComdDomain"], settings: strict + inlined),
@@ -404,12 +406,13 @@ let package = Package(
     tests(
       "Method", "Tasks",
       [
-        "TestSupport", "ComdDistillation", "ComdDomain", "ComdFormats", "ComdKernels",
-        "ComdModelTypes", "ComdProbing", "ComdSchemas",
+        "TestSupport", "ComdDistillation", "ComdDomain", "ComdEvaluation", "ComdFormats",
+        "ComdKernels", "ComdModelTypes", "ComdProbing", "ComdSchemas",
       ]),
     tests("Method", "Probing", ["ComdKernels", "ComdModelTypes"]),
     tests(
-      "Method", "Evaluation", ["TestSupport", "ComdDomain", "ComdDistillation", "ComdDatasets"]),
+      "Method", "Evaluation",
+      ["TestSupport", "ComdDatasets", "ComdDistillation", "ComdDomain", "ComdModelTypes"]),
     tests("Protocol", "ExchangePlan", ["ComdDomain"]),
     tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "ComdDomain"]),
     tests("Protocol", "Transport", ["TestSupport", "CComdOpenFiles", "CComdOpenSSL"]),
@@ -475,8 +478,8 @@ let package = Package(
       dependencies: [
         "ComdRecipes", "TestSupport", "ClusterFixtures", "ComdBlobStore", "ComdChatTemplates",
         "ComdCoordinatorCore", "ComdCoordinatorRuntime", "ComdDatasets", "ComdDistillation",
-        "ComdDomain", "ComdFormats", "ComdLocks", "ComdPromptEncoding", "ComdSchemas",
-        "ComdSettings", "ComdStore", "ComdTasks", "ComdTransport", "ComdWireFormat",
+        "ComdDomain", "ComdEvaluation", "ComdFormats", "ComdLocks", "ComdPromptEncoding",
+        "ComdSchemas", "ComdSettings", "ComdStore", "ComdTasks", "ComdTransport", "ComdWireFormat",
         "ComdWorkerRuntime", logging,
       ],
       swiftSettings: strict + unoptimized),

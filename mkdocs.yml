@@ -58,6 +58,7 @@ nav:
       - reference/settings.md
       - reference/python.md
       - reference/tasks.md
+      - reference/agreement.md
       - reference/verdict.md
       - reference/classifier.md
       - reference/predict.md

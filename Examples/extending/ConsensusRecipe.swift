@@ -18,7 +18,7 @@ struct ConsensusRecipe: Recipe {
   func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
     let data = try await readInstructions(run, inputs)
     let instructions = data.importedPools.tuning
-    let evaluator = Evaluator(run, inputs, validation: try data.validationSet())
+    let evaluator = Evaluator(run, inputs, validation: try await data.validationSet(run))
     let sampling = RunPhase("sampling")
     run.progress.update { figures in
       figures.iterations = 1

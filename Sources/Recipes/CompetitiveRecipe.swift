@@ -24,12 +24,15 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
 
   // Not in the paper: a few example instructions are enough, because the augmentor adds more.
   var pools = try await augmentor.completeFirstInstructions(data.importedPools)
-  let evaluator = Evaluator(run, inputs, validation: try data.validationSet())
+  let evaluator = Evaluator(run, inputs, validation: try await data.validationSet(run))
+  let verdictJudge = VerdictJudge(run, inputs, data: data)
 
   // Section 3.2: pretraining on filtered captions aligns the projector.
   var student = try await trainer.pretrainProjector(of: inputs.models.student)
   try await evaluator.evaluate(student, after: 0)
+  try await verdictJudge.reserveRequests(before: pools)
 
+  var completion = Completion.allIterations
   for iteration in stride(from: 1, through: method.iterations, by: 1) {
     let isLast = iteration == method.iterations
     run.progress.show(pools)
@@ -44,7 +47,8 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     // Not in the paper: agreement on the validation set decides when to stop early.
     try await evaluator.evaluate(student, after: iteration)
     if !isLast, try evaluator.hasPlateaued(after: iteration) {
-      return .noGain(inIteration: iteration)
+      completion = .noGain(inIteration: iteration)
+      break
     }
 
     // Not in the paper: if the user has more instructions than the teacher may answer, the next
@@ -52,7 +56,10 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     if !data.augments {
       if isLast { break }
       let selected = try await data.selectInstructions(for: student, after: pools, iteration, run)
-      if selected.isEmpty { return .exhausted(afterIteration: iteration) }
+      if selected.isEmpty {
+        completion = .exhausted(afterIteration: iteration)
+        break
+      }
       pools.refresh(withNumbered: selected)
       continue
     }
@@ -67,10 +74,17 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     // about new images (paper: from as many easy ones, about the same images). Those that are not
     // duplicates replace D_T and join D_C.
     let written = try await augmentor.writeInstructions(from: pools, iteration: iteration)
-    if written.isEmpty { return .nothingNew(afterIteration: iteration) }
+    if written.isEmpty {
+      completion = .nothingNew(afterIteration: iteration)
+      break
+    }
     pools.refresh(withNumbered: written)
   }
-  return .allIterations
+
+  // Not in the paper: for the verdict, the judge reads the validation answers that are too long to
+  // be compared directly.
+  try await verdictJudge.judgeUndecidedAnswers()
+  return completion
 }
 
 /// The recipe of a run without a task.

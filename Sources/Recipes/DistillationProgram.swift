@@ -14,6 +14,9 @@ package final class DistillationProgram: RunProgram {
   /// Downloads a classifier's encoder, if necessary, and returns its folder.
   package typealias FetchEncoder = @Sendable (ClassifierSettings.Encoder) throws -> String
 
+  /// The decision with the last iteration of a run that a limit has ended.
+  private static let lastIteration = "last iteration within the limit"
+
   private let preparation: Preparation
   private let fetchEncoder: FetchEncoder
   /// Nil until they have been read. They are kept when the recipe runs again after a retraction.
@@ -34,10 +37,12 @@ package final class DistillationProgram: RunProgram {
     resultsFrom earlier: String? = nil, log: Logger,
     fetchEncoder: @escaping FetchEncoder = { $0.folder ?? $0.model }
   ) throws {
+    let earlierLimits = try? TeacherLimits(of: run.store)
     let preparation = try Preparation(settings, recipe: settings.recipe, in: run, log: log)
     try run.store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
     if let earlier { try preparation.inherit(from: earlier, loggingTo: log) }
     try self.init(preparation, fetchEncoder: fetchEncoder)
+    if let earlierLimits { try logChange(from: earlierLimits) }
   }
 
   init(_ preparation: Preparation, fetchEncoder: @escaping FetchEncoder = { $0.folder ?? $0.model })
@@ -52,13 +57,14 @@ package final class DistillationProgram: RunProgram {
     let inputs = try await readInputs(endpoints: endpoints)
     let completion: Completion
     do {
-      completion = try await preparation.recipe.run(context, inputs)
+      completion = try await runRecipe(context, inputs)
     } catch let failure as RunFailure {
       try explain(failure, inputs)
     }
     try await context.enter(.finished)
     log.log(level: completion.isEarly ? .notice : .info, "training has ended: \(completion)")
     logChangedFiles(at: .warning)
+    try logReachedLimit()
     let report = try inputs.writeReport()
     let files = try preparation.recipe.finish(report, inputs, isRerun: wasFinished)
     try StudentFolders(inputs, keepsEdits: wasFinished).save(adding: files)
@@ -67,6 +73,26 @@ package final class DistillationProgram: RunProgram {
   package func writeReport() throws {
     guard let inputs = inputs.withLock({ $0 }), inputs.hasBegun else { return }
     try inputs.writeReport()
+  }
+
+  /// Runs the recipe until it ends, or needs a request that a limit does not allow. The run then
+  /// finishes with the students that it has.
+  ///
+  /// - Throws: `Budget.End.limit` if it has none. With a higher limit, it can resume.
+  private func runRecipe(_ context: RunContext, _ inputs: RunInputs) async throws -> Completion {
+    // The recipe has not finished its last phase, which it would enter again.
+    if let iteration: Int = try store.decision(Self.lastIteration) {
+      return .exhausted(afterIteration: iteration)
+    }
+    do {
+      return try await preparation.recipe.run(context, inputs)
+    } catch Budget.End.limit(let limit) {
+      let trained = try store.trainings().compactMap(\.export).last?.training
+      guard let trained, trained != .pretraining else { throw Budget.End.limit(limit) }
+      try store.setFact(Fact.reachedLimit, limit.name)
+      let iteration = try await context.once(Self.lastIteration) { trained.iteration }
+      return .exhausted(afterIteration: iteration)
+    }
   }
 
   private func readInputs(endpoints: ModelServices?) async throws -> RunInputs {
@@ -92,6 +118,38 @@ package final class DistillationProgram: RunProgram {
       """)
     logChangedFiles(at: .error)
     throw Aborted(description: preparation.fileDigests.withNames("\(failure)"))
+  }
+
+  /// Says what a new limit means for a run that has made its plan. `comd label` needs no such
+  /// remark, because it follows the new limit wherever it is.
+  private func logChange(from earlier: TeacherLimits) throws {
+    let settings = preparation.settings
+    guard try store.hasFixedInputs(), !settings.isLabeling else { return }
+    let hasNewLimit = settings.teacherRequestLimit != earlier.maxRequests
+    if wasFinished, hasNewLimit || settings.budget != earlier.budget {
+      log.warning("this run has finished, so the new limit does not change it. \(nextRunAdvice)")
+    } else if hasNewLimit {
+      log.notice(
+        """
+        the request limit has changed, but the run keeps its plan: a higher limit leaves more \
+        requests for retries, and at a lower one the run finishes with the answers that it has, if \
+        they are enough to train on
+        """)
+    }
+  }
+
+  private func logReachedLimit() throws {
+    if wasFinished || preparation.settings.isLabeling { return }
+    guard let limit = try store.fact(Fact.reachedLimit) else { return }
+    log.warning(
+      "the run has reached \(limit), and finishes with the answers that it has. \(nextRunAdvice)")
+  }
+
+  private var nextRunAdvice: String {
+    """
+    To train a student on more answers, rerun the command with a higher limit, another --dir and \
+    `--results-from \(store.folder)`, which reuses the answers to identical requests
+    """
   }
 
   /// Logs the files that changed during the run. Workers without a copy could not fetch them, so

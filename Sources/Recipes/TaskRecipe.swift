@@ -57,7 +57,8 @@ func distillTaskActively(
   while iteration < task.iterations {
     // The batch size may depend on the remaining budget, so a resumed run must not compute it
     // again.
-    let selected = try await run.once("selection \(iteration)") {
+    let selected: [TaskSplit.Item] = try await run.once("selection \(iteration)") {
+      if try run.store.fact(Fact.reachedLimit) != nil { return [] }
       let candidates = try task.unusedCandidates(after: iteration)
       return try await learner.select(from: candidates, given: answered, run) {
         try batchSize($0, iteration)

@@ -72,3 +72,8 @@ extension ValueParser<String> {
     }
   }
 }
+
+extension ModelRole {
+  /// Whether a run can still finish if the endpoint of this role fails every request.
+  public var isDispensable: Bool { self == .judge }
+}

@@ -33,14 +33,15 @@ extension RunSettings {
         ("prompt", task?.definition.prompt),
         ("choices", task?.definition.choices.map { list($0.names) }),
         ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
-        ("max_teacher_requests", isLabeling ? nil : task?.maxTeacherRequests),
         ("descriptions", descriptions.isEmpty ? nil : list(descriptions)),
         ("group_by", task?.grouping.rawValue),
         ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
         ("teacher_resolution", task?.teacherResolution.description),
       ])
     pin("data", dataMembers(writingPaths: name))
-    pin("method", methodMembers + competitiveMembers)
+    // The limit may change when a run resumes, and the default of the attempts depends on it.
+    let adjustable = ["max_teacher_requests", "judge_attempts"]
+    pin("method", methodMembers + competitiveMembers.filter { !adjustable.contains($0.key) })
     pin("max_new_tokens", maxTokens.members)
     func pinTraining(_ section: String, _ training: TrainingArguments, minSteps: Int?) {
       pin(section, training.members + [("min_steps", minSteps)])

@@ -123,9 +123,17 @@ public struct RunSettings: Hashable, Sendable {
         }
       // A task builds its own requests to the student, and uses these only for benchmarks.
       let answering = role == .student && task == nil ? answeringPrecision : nil
-      return RoleSettings(
+      var settings = RoleSettings(
         engine?.serve == nil ? model.chatTemplate : .messages, answering ?? model.precision,
         sampling: RoleSampling(temperature: method.temperature, maxTokens: limit))
+      let isEndpoint = endpoints[self.model(of: role) == nil ? .teacher : role] != nil
+      // A model that reasons before its answers does so before every reply. A local model gets
+      // that room only if the user has raised the limit, because a small one would ramble.
+      if role != .student, isEndpoint || maxTokens.answer > TokenLimits().answer {
+        settings.reasoningTokens = maxTokens.answer
+      }
+      settings.usesStructuredOutput = isEndpoint && preset != .smallTeacher
+      return settings
     }
   }
 

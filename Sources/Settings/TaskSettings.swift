@@ -57,8 +57,8 @@ public struct TaskSettings: Hashable, Sendable {
     /// A student that can replace the teacher: `comd run`.
     case student
     /// Labels for the whole folder, of which at least this fraction agrees with the teacher:
-    /// `comd label`. The run asks for as many answers as save requests later. Both the agreement
-    /// and `maxTeacherRequests` may change when it is resumed.
+    /// `comd label`. The run asks for as many answers as save requests later. The agreement may
+    /// change when it is resumed.
     case labeling(agreement: Double)
   }
 

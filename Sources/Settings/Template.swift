@@ -173,7 +173,7 @@ extension RunSettings {
     #   serve: "vllm serve {model} --port {port}"
     #   train: "torchrun train.py --model {model} --data {data} --out {out}"
 
-    # Stop when the endpoints have cost this much in total, computed from each model's `price`.
+    # The most that the endpoints may cost in total, computed from each model's `price`.
     # budget: 20
 
     # The fraction of answers and training steps that a second worker recomputes, to detect silent

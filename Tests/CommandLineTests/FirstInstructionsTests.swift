@@ -89,7 +89,7 @@ final class FirstInstructionsTests: Sendable {
   @Test("stop at the budget, resume with the images that are there, and are in the report")
   func budget() async throws {
     let server = try ScriptedServer { number, body in
-      number == 4 ? .json(completion("Why?\\nBecause.")) : reply(body)
+      number == 4 ? .json(completion("A cat.")) : reply(body)
     }
     defer { server.close() }
     try configure(server, extra: "budget: 7")
@@ -109,7 +109,7 @@ final class FirstInstructionsTests: Sendable {
     let report = try RunReport(runFolder: trial.run)
     #expect(
       firstInstructionsText(report)
-        == "13 of 14 accepted, about 7 images; rejected: 1 more than one line; 18 requests, "
+        == "13 of 14 accepted, about 7 images; rejected: 1 not a question; 18 requests, "
         + "cost 18.00")
     #expect(
       report.skipped?.first { $0.phase == "image-folder" }?.reasons
@@ -160,7 +160,8 @@ final class FirstInstructionsTests: Sendable {
 
 /// A reply that follows from the request's seed.
 private func reply(_ request: String) -> ScriptedServer.Response {
-  .json(completion("q\(request.firstMatch(of: /"seed": ?(\d+)/)?.1 ?? "")"))
+  let seed = request.firstMatch(of: /"seed": ?(\d+)/)?.1 ?? ""
+  return .json(completion(request.contains(firstPrompt) ? "q\(seed)?" : "yes"))
 }
 
 private let firstPrompt = "Write one question or instruction that a user might have"

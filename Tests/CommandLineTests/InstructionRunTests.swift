@@ -68,6 +68,31 @@ final class InstructionRunTests {
     // This teacher writes no lists of new instructions.
     #expect(log.contains("requests of the limit stay unused"))
     #expect(try await run(changed + ["--preview"], status: 2).log.contains("has started"))
+
+    // With this limit, a new run would also get another batch size.
+    let sent = server.requests.count
+    let raised = try await run(options + ["--max-teacher-requests", "20000", "--resolution", "16"])
+    #expect(raised.log.contains("the new limit does not change") && server.requests.count == sent)
+  }
+
+  @Test("resumes with the higher token limit that it advises when reasoning uses all tokens")
+  func reasoning() async throws {
+    let reasoner = try ScriptedServer { number, body in
+      let limit = body.firstMatch(of: /"max_tokens": ?(\d+)/).flatMap { Int($0.1) } ?? 0
+      if limit < 900 { return .json(completion("<think>Let me see", finish: "length")) }
+      return .json(completion(body.contains("Write one") ? "Where is q\(number)?" : "a line"))
+    }
+    defer { reasoner.close() }
+    try writeImages(12)
+    let command = [
+      "run", "--teacher", reasoner.url, "--teacher-model", "m", "--images",
+      trial.folder.path("lines"), "--student", TaskTrial.models + "/student", "--workers", "1",
+      "--instructions-per-image", "1", "--max-teacher-requests", "250", "--dir",
+      trial.folder.path("run"),
+    ]
+    #expect(try await trial.comd(more: command, status: 1).log.contains("raise --max-new-tokens"))
+    try await trial.comd(more: command + ["--max-new-tokens", "900"])
+    try await trial.comd(more: command + ["--max-new-tokens", "1000"], status: 2)
   }
 
   @Test("previews instructions that the teacher writes, and does not ask for them again")

@@ -10,14 +10,18 @@ import Testing
 @Suite("The wording of a verdict on instructions")
 struct InstructionVerdictTextTests {
   /// Questions about different images, all of which the student has learned, or has forgotten.
-  private func questions(_ count: Int, _ skill: String, learned: Bool, text: String = "words")
-    -> [InstructionVerdict.Question]
-  {
+  ///
+  /// - Parameter control: whether its answers agree; by default, as those before fine-tuning do.
+  private func questions(
+    _ count: Int, _ skill: String, learned: Bool, control: Bool? = nil, text: String = "words"
+  ) -> [InstructionVerdict.Question] {
     let credits: [Double] = learned ? [0, 1] : [1, 0]
     return (0..<count).map { number in
-      InstructionVerdict.Question(
+      var question = InstructionVerdict.Question(
         text: text, images: [Digest(words: (UInt64(number), UInt64(count), 0, 0))], skill: skill,
         teacher: text, answers: credits.map { .init(text, agreement: $0) })
+      question.control = .init(text, agreement: control ?? !learned ? 1 : 0)
+      return question
     }
   }
 
@@ -32,15 +36,15 @@ struct InstructionVerdictTextTests {
   }
 
   @Test(
-    "begins with the outcome, which is inconclusive unless the interval excludes 0",
+    "begins with the outcome, which claims nothing unless an interval excludes 0",
     arguments: [
       (20, true, "The student has improved."), (20, false, "The student has become worse"),
-      (2, true, "Inconclusive"), (2, false, "Inconclusive"),
+      (2, true, "The student does not seem to use the image"),
     ])
   func headline(count: Int, learned: Bool, expected: String) throws {
     let text = resultText(try report(questions(count, "color", learned: learned)))
     #expect(text.hasPrefix(expected))
-    #expect(text.contains("worse") == expected.contains("worse"))
+    #expect(text.contains("become worse") == expected.contains("worse"))
     #expect(text.contains("What the student has learned") == expected.contains("improved"))
   }
 
@@ -51,6 +55,50 @@ struct InstructionVerdictTextTests {
     #expect(text.contains("is 80.0 % (95 % interval 44 to 97), against 20.0 % before"))
     #expect(text.contains(/1 \(the saved student\) +1,500 +80 % \(44 to 97\)/), "\(text)")
     #expect(text.contains("10 questions about 10 held-out images"))
+  }
+
+  @Test("says in its first paragraph that a gain needs no image, and what to try")
+  func guessing() throws {
+    let text = resultText(try report(questions(40, "color", learned: true, control: true)))
+    let paragraph = text.components(separatedBy: "\n\n")[0]
+    #expect(paragraph.hasPrefix("The student does not seem to use the image"))
+    #expect(paragraph.contains("Given another image with each question, it agrees on 100.0 %"))
+    #expect(paragraph.contains("--resolution") && !text.contains("has learned"))
+  }
+
+  @Test("names a skill as learned only if the student beats the control there")
+  func skillsAndControl() throws {
+    let asked =
+      questions(30, "color", learned: true)
+      + questions(31, "position", learned: true, control: true)
+    let text = resultText(try report(asked))
+    #expect(text.contains("It has learned: color.\n"))
+    #expect(text.contains(/position +31 .* 100 % +\+0 \(/), "\(text)")
+  }
+
+  @Test("says how many answers were not measured")
+  func unmeasured() throws {
+    var asked = questions(30, "description", learned: true)
+    for index in 0..<28 {
+      asked[index].answers[1] = .init("other words", agreement: 0, gradedBy: .nobody)
+    }
+    let text = resultText(try report(asked))
+    #expect(text.hasPrefix("Inconclusive: too many answers were not measured"))
+    #expect(text.contains("is at least 6.7 %") && text.contains("28 of its 30 answers"))
+  }
+
+  @Test("does not let the judged answers stand for those that the judge has given no scores")
+  func withoutScores() throws {
+    var asked = questions(30, "description", learned: true)
+    for index in asked.indices {
+      asked[index].answers[1] =
+        index < 9
+        ? .init("other words", agreement: 1, gradedBy: .judge)
+        : .init("other words", agreement: 0, gradedBy: .judgeWithoutScores)
+    }
+    let text = resultText(try report(asked))
+    #expect(text.contains("is at least 30.0 % (95 % interval 15 to 100)"), "\(text)")
+    #expect(text.contains("no scores for 21 answers") && !text.contains("random sample"))
   }
 
   @Test("plots the interval that it states, which is not symmetric")
@@ -67,10 +115,11 @@ struct InstructionVerdictTextTests {
   @Test("names a skill as worse only if its interval excludes 0")
   func skills() throws {
     let report = try report(
-      questions(30, "color", learned: true) + questions(20, "counting", learned: false)
+      questions(30, "color", learned: true)
+        + questions(20, "counting", learned: false, control: false)
         + questions(2, "reading", learned: false))
     for text in [resultText(report), reportPage(report)] {
-      #expect(text.contains(/It is better at: color\.\sIt is worse at: counting\./))
+      #expect(text.contains(/It has learned: color\.\sIt is worse at: counting\./))
     }
   }
 

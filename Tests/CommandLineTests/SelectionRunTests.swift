@@ -62,7 +62,7 @@ struct SelectionRunTests {
   @Test("with images alone, asks about other images in each iteration, as data check forecasts")
   func images() async throws {
     let trial = try await TaskTrial(images: 300)
-    let server = try ScriptedServer { number, _ in .json(completion("q\(number)")) }
+    let server = try ScriptedServer { number, _ in .json(completion("q\(number)?")) }
     defer { server.close() }
     let config = try trial.folder.write(
       "open.yaml",

@@ -314,13 +314,12 @@ struct TaskRunTests {
     ]
     try await trial.comd(more: command + ["what is it ?", "--preview"])
     let stopped = try await trial.comd(
-      more: command + ["what covers the ground ?", "--budget", "350"], status: 1)
-    #expect(stopped.log.contains("raise --budget") && server.requests.count == 50)
-    let finished = try await trial.comd(
-      more: command + ["what covers the ground ?", "--budget", "900"])
+      more: command + ["what covers the ground ?", "--budget", "210"], status: 1)
     #expect(
-      !finished.log.contains("has got its") && Set(server.questions).count == server.questions.count
-    )
+      stopped.log.contains("raise --budget") && server.requests.count == 30,
+      "\(server.requests.count)")
+    try await trial.comd(more: command + ["what covers the ground ?", "--budget", "900"])
+    #expect(Set(server.questions).count == server.questions.count)
     #expect(
       (70...80).contains(server.requests.count)
         && server.requests.allSatisfy { $0.contains("flex") })

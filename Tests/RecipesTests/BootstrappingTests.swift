@@ -35,9 +35,9 @@ struct BootstrappingTests {
   @Test("aborts the run, quoting a reply, if none is usable")
   func unusable() async throws {
     let run = try MemoryRun(
-      TinyInputs(bootstrapping: 2, perImage: 1), Workers { _ in "Why?\nBecause." })
+      TinyInputs(bootstrapping: 2, perImage: 1), Workers { _ in "A cat." })
     let error = await #expect(throws: UnusableInstructions.self) { try await run.finish() }
-    #expect(error?.description.contains(#"more than one line: "Why?\nBecause.""#) == true)
+    #expect(error?.description.contains(#"not a question: "A cat.""#) == true)
   }
 
   @Test("stops after the pilot if the teacher writes hardly any instructions")

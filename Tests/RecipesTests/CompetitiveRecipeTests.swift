@@ -92,7 +92,7 @@ struct CompetitiveRecipeTests {
   @Test("ends early, with the reason, when no new instruction is admitted")
   func nothingNew() async throws {
     let (run, outcome) = try await finished(instructions: 2, method: "iterations: 4") { job in
-      job.role == .augmentor ? "question \(job.label.index - 1)" : job.distinctText
+      job.role == .augmentor ? "question \(job.label.index - 1)?" : job.distinctText
     }
     #expect(outcome.ends(with: .nothingNew(afterIteration: 1)))
     #expect(run.events.phases.suffix(2) == [.augmenting(1), .finished])
@@ -320,11 +320,19 @@ struct QuarantineTests {
     #expect(text.contains("(record ") && !text.contains("method.scores"), "\(text)")
   }
 
-  @Test("are not sent again when the aborted run is resumed")
-  func resumed() async throws {
-    let run = try MemoryRun(TinyInputs(instructions: 2), Workers(saying: { _ in nil }))
-    for _ in 0..<2 { await #expect(throws: Aborted.self) { try await run.finish() } }
-    #expect(run.events.jobs.count == 2)
+  @Test("are sent again once they are discarded", arguments: [ModelRole.teacher, .judge])
+  func resumed(role: ModelRole) async throws {
+    let inputs = try TinyInputs(
+      instructions: 2, data: "validation_size: 0,", method: judgingOnce + ", judge_attempts: 1")
+    let run = try MemoryRun(inputs, Workers(saying: { $0.role == role ? nil : $0.distinctText }))
+    let error = await #expect(throws: Aborted.self) { try await run.finish() }
+    #expect(error?.description.contains("rerun the command to retry them") == true)
+
+    let store = try RunStore(folder: run.folder)
+    #expect(try store.discardQuarantinedJobs() == run.count(of: role))
+    store.close()
+    run.workers = Workers(saying: \.distinctText)
+    #expect(try await run.finish().iterations.first?.assessment?.judged == 2)
   }
 }
 

@@ -2,6 +2,7 @@ import ClusterFixtures
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
+import ComdEvaluation
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -12,7 +13,7 @@ extension Workers {
   fileprivate init(answeringAtLength isLong: @escaping @Sendable (Job) -> Bool) {
     self.init(reply: { job in
       var result = job.plausibleResult
-      if job.role == .teacher, isLong(job) { result.text += " stands beside other objects" }
+      if job.role == .teacher, isLong(job) { result.text += " stands beside bulky wooden goods" }
       return result
     })
   }
@@ -100,6 +101,7 @@ struct FewInstructionsTests {
       .evaluation(.student, set: 0, iteration: 1): 48,
       .evaluation(.student, set: 0, iteration: 2): 24,
       .evaluation(.studentBlind, set: 0, iteration: 1): 6,
+      .evaluation(.studentControl, set: 0, iteration: 1): 18,
     ]
     run.workers = Workers { job in
       if job.role == .augmentor { return job.plausibleResult.text }
@@ -112,8 +114,9 @@ struct FewInstructionsTests {
     #expect(verdict.curve.map(\.agreement.value) == [0.25, 1, 0.5])
     #expect(verdict.curve.map(\.requests) == [0, 170, 340])
     #expect(verdict.overall.isBetter && verdict.withoutImages == 0.125)
+    #expect(verdict.overall.control?.value == 0.375 && verdict.hasImproved)
     #expect(verdict.images == 12 && verdict.augmentedQuestions == 48 && verdict.longAnswers == 0)
-    #expect(verdict.skills.map(\.name) == ["position"])
+    #expect(verdict.skills.map(\.name) == ["recognition"])
     #expect(verdict.learned.first?.teacher == "Red.")
   }
 }
@@ -241,7 +244,8 @@ struct DefaultJudgeTests {
     run.workers = Workers { job in
       if job.role == .judge { return job.distinctText }
       let reasoning = job.role == role ? "<think>a private thought</think>" : ""
-      return reasoning + "this is what the \(job.role) says at some length"
+      return reasoning
+        + "this is what the \(job.role) says about bulky wooden goods on tall shelves"
     }
     try await run.finish()
     let prompts = run.computed(by: .judge).map(\.text)

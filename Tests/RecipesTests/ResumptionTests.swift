@@ -15,6 +15,7 @@ enum Scenario: CaseIterable, Sendable {
   case paper
   case bootstrapping
   /// Under a limit, the augmentor writes lists, and completes the first pool and validation set.
+  /// The verdict needs the judge.
   case lists
   /// More instructions than the teacher may answer.
   case candidates
@@ -66,7 +67,8 @@ enum Scenario: CaseIterable, Sendable {
   /// The kinds of phase in which workers compute results.
   var phasesWithJobs: [String] {
     switch self {
-    case .paper, .lists: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
+    case .paper: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
+    case .lists: ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
@@ -96,7 +98,10 @@ enum Scenario: CaseIterable, Sendable {
       // A wrong list moves the validation questions after it to other indices.
       let mayFail = self != .lists || job.role == .augmentor || job.label.array == .teacherAnswers
       let fails = job.label.index == 3 && job.role != .judge && mayFail
-      return isUnreadable || fails ? nil : job.plausibleResult
+      var result = job.plausibleResult
+      // Only a reader can compare the answers to such questions.
+      if self == .lists { result.text.replace("What word", with: "Where word") }
+      return isUnreadable || fails ? nil : result
     }
     return Workers(reply: reply, window: self == .labeling ? 128 : 16, seed: seed)
   }

@@ -292,6 +292,21 @@ struct RunContextTests {
     #expect(text.contains("job 1 (record r0)") && text.contains("job 2 (record r1)"), "\(text)")
   }
 
+  @Test("throws at a limit only if more results are missing than the caller allows")
+  func limit() async throws {
+    var bench = try Bench()
+    bench.workers.limit = 5
+    let run = try await bench.start()
+    await #expect(throws: Budget.End.self) { try await run.ask(questions(30), maxMissing: 24) }
+    #expect(try await run.ask(questions(30), maxMissing: 25) == .requests(sent: 5, limit: 5))
+    #expect(try await run.ask(questions(30), toleratesFailures: true) != nil)
+    #expect(try bench.answers().count == 5 && bench.events.warnings.count == 1)
+
+    bench.workers.limit = nil
+    #expect(try await bench.start().ask(questions(30)) == nil)
+    #expect(try bench.answers().count == 30 && bench.events.computed.count == 30)
+  }
+
   @Test("tolerates any number of failures if it is told to")
   func tolerant() async throws {
     var bench = try Bench()

@@ -24,6 +24,19 @@ struct PinnedSettingsTests {
     #expect(Set(all).count == 1 && values([.query]) != all[0])
   }
 
+  @Test("do not depend on the request limit, or on whether there is one")
+  func limit() throws {
+    func pinned(_ section: String) throws -> [String: String] {
+      let models = "models: { teacher: { path: t }, student: { path: s } }\n"
+      return try RunSettings.parse(models + section, file: "/a.yaml").pinnedValues
+    }
+    let instructions = "data: { instructions: q, images: i }\nmethod: { seed: 1"
+    let task = "data: { images: i }\ntask: { prompt: which"
+    for start in [instructions, task] {
+      #expect(try pinned(start + " }") == pinned(start + ", max_teacher_requests: 50 }"))
+    }
+  }
+
   @Test("have one key per value, so that adding a setting does not affect the others")
   func keys() {
     let before = values { _ in }

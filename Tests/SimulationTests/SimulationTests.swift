@@ -63,7 +63,7 @@ struct SimulationTests {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 16_790_630_621_550_261_247)
+    #expect(first.fingerprint == 11_300_955_983_138_069_163)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }

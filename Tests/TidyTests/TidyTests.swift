@@ -45,12 +45,12 @@ struct TidyTests {
     arguments: [
       "Common/ModelTypes", "Common/Domain", "Method/Distillation", "Protocol/ExchangePlan",
       "Coordinator/CoordinatorCore", "Worker/WorkerCore", "Engine/ChatTemplates",
-      "../Development/Simulation",
+      "Common/JSON", "../Development/Simulation",
     ])
   func pureModules(folder: String) throws {
     let allowed: Set<Substring> = [
       "ComdModelTypes", "ComdDomain", "ComdDistillation", "ComdExchangePlan",
-      "ComdCoordinatorCore", "ComdWorkerCore", "ComdChatTemplates", "HeapModule",
+      "ComdCoordinatorCore", "ComdWorkerCore", "ComdChatTemplates", "ComdJSON", "HeapModule",
     ]
     let files = try Self.files("Sources/\(folder)")
     try #require(!files.isEmpty, "no sources found in \(folder)")

@@ -4,12 +4,20 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import json
 import statistics
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
 
 from comd._labels import in_class_order
 from comd._results import Prediction
+
+
+class Comparison(NamedTuple):
+    """Whether an answer agrees with its label, and in which of the label's top-level fields."""
+
+    agrees: bool
+    fields: dict[str, bool]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,7 +44,7 @@ class Evaluation:
     """The result of `Student.evaluate`. An image without an answer counts as wrong.
 
     Attributes:
-        accuracy: the fraction of the images whose answer equals their label.
+        accuracy: the fraction of the images whose answer agrees with their label.
         macro_f1: the mean F1 score of `classes`; None for free text or JSON.
         total: the number of images.
         failed: the number of images without an answer.
@@ -72,10 +80,23 @@ def checked_labels(labels: list[Any], choices: Sequence[str] | None) -> list[Any
     return names
 
 
-def evaluation(predictions: list[Prediction], labels: list[Any], has_classes: bool) -> Evaluation:
-    """Scores the predictions against the result of `checked_labels`."""
+def evaluation(
+    predictions: list[Prediction],
+    labels: list[Any],
+    has_classes: bool,
+    compare: Callable[[Any, Any], Comparison],
+) -> Evaluation:
+    """Scores the predictions against the result of `checked_labels`.
+
+    Args:
+        compare: compares an answer with its label, unless they are choices.
+    """
     answers = [prediction.answer for prediction in predictions]
-    correct = sum(map(is_correct, answers, labels))
+    comparisons = [
+        compared(answer, label, compare_classes if has_classes else compare)
+        for answer, label in zip(answers, labels, strict=True)
+    ]
+    correct = sum(comparison.agrees for comparison in comparisons)
     classes = class_metrics(answers, labels) if has_classes else []
     return Evaluation(
         accuracy=correct / len(labels),
@@ -83,12 +104,12 @@ def evaluation(predictions: list[Prediction], labels: list[Any], has_classes: bo
         total=len(labels),
         failed=sum(prediction.error is not None for prediction in predictions),
         classes=classes,
-        fields=field_accuracies(answers, labels),
+        fields=field_accuracies(comparisons),
         predictions=predictions,
     )
 
 
-def is_correct(answer: Any, label: Any) -> bool:
+def compared(answer: Any, label: Any, compare: Callable[[Any, Any], Comparison]) -> Comparison:
     if isinstance(answer, dict | list) and isinstance(label, str):
         raise ValueError(
             f"the student answers with JSON, but the label {label!r} is a string: "
@@ -96,8 +117,24 @@ def is_correct(answer: Any, label: Any) -> bool:
         )
     if isinstance(answer, str) and isinstance(label, int | float):
         # pandas reads a column of transcribed digits as numbers.
-        return answer == str(label)
-    return bool(answer == label)
+        label = str(label)
+    if answer is None or answer == label:
+        return compare_classes(answer, label)
+    return compare(answer, label)
+
+
+def compare_classes(answer: Any, label: Any) -> Comparison:
+    """Compares a classifier's answers, which have no free text. Tags have no order."""
+
+    def unordered(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {name: unordered(member) for name, member in value.items()}
+        return sorted(value, key=json.dumps) if isinstance(value, list) else value
+
+    found = unordered(answer) if isinstance(answer, dict) else {}
+    expected = unordered(label) if isinstance(label, dict) else {}
+    fields = {name: name in found and found[name] == value for name, value in expected.items()}
+    return Comparison(unordered(answer) == unordered(label), fields)
 
 
 def class_metrics(answers: list[str | None], labels: list[str]) -> list[ClassMetrics]:
@@ -117,14 +154,11 @@ def class_metrics(answers: list[str | None], labels: list[str]) -> list[ClassMet
     ]
 
 
-def field_accuracies(answers: list[Any], labels: list[Any]) -> dict[str, float]:
+def field_accuracies(comparisons: list[Comparison]) -> dict[str, float]:
     outcomes: dict[str, list[bool]] = collections.defaultdict(list)
-    for answer, label in zip(answers, labels, strict=True):
-        if not isinstance(label, dict):
-            continue
-        for name, value in label.items():
-            has_field = isinstance(answer, dict) and name in answer
-            outcomes[name].append(has_field and answer[name] == value)
+    for comparison in comparisons:
+        for name, agrees in comparison.fields.items():
+            outcomes[name].append(agrees)
     return {name: statistics.fmean(values) for name, values in outcomes.items()}
 
 

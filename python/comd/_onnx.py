@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from comd._decoding import FULL_RANGE, PixelMapping, decoded
 from comd._errors import ComdError, ImageError
+from comd._evaluation import Comparison, compare_classes
 from comd._external_data import has_external_data
 from comd._heads import calibrated, four_digits, head_sizes, most_probable
 from comd._images import ImageInput, name_of
@@ -177,6 +178,9 @@ class OnnxBackend:
             confidence=four_digits(calibrated(probability, **self.calibration)),
             probabilities=by_choice,
         )
+
+    def compare(self, answer: Any, label: Any) -> Comparison:
+        return compare_classes(answer, label)
 
     def close(self) -> None:
         process_id = os.getpid()

@@ -14,7 +14,9 @@ from collections.abc import Iterable, Iterator
 from typing import IO, Any, NamedTuple, cast
 
 from comd._errors import ComdError, ImageError
+from comd._evaluation import Comparison
 from comd._images import ImageInput, file_content, name_of
+from comd._labels import plain_label
 from comd._options import LoadOptions, flags
 from comd._process import ERRORS_MAX, failure, relay_log, start
 from comd._results import Prediction
@@ -72,6 +74,15 @@ class ServerBackend:
         self.processes_in_call: set[int] = set()
 
     def predict(self, images: Iterable[ImageInput]) -> list[Prediction]:
+        with self.exclusive_server() as server:
+            return server.predict(images)
+
+    def compare(self, answer: Any, label: Any) -> Comparison:
+        with self.exclusive_server() as server:
+            return server.compare(answer, label)
+
+    @contextlib.contextmanager
+    def exclusive_server(self) -> Iterator[Server]:
         process_id = os.getpid()
         with self.locks.setdefault(process_id, threading.RLock()):
             if process_id in self.processes_in_call:
@@ -80,7 +91,7 @@ class ServerBackend:
                 self.server = Server(self.source.arguments, self.source.working_folder)
             try:
                 self.processes_in_call.add(process_id)
-                return self.server.predict(images)
+                yield self.server
             finally:
                 self.processes_in_call.discard(process_id)
 
@@ -145,6 +156,20 @@ class Server:
             Prediction.from_json(replies[position] | {"image": name})
             for position, name in enumerate(names)
         ]
+
+    def compare(self, answer: Any, label: Any) -> Comparison:
+        def text(value: Any) -> str:
+            if isinstance(value, str):
+                return value
+            return json.dumps(plain_label(value))
+
+        # Unlike an escape, this raises UnicodeEncodeError for a lone surrogate.
+        content = json.dumps([text(answer), text(label)], ensure_ascii=False).encode()
+        request_id = self.send({"compare_bytes": len(content)}, content)
+        # Any other reply is left over from a call that has raised an error.
+        while (reply := self.receive())["image"] != request_id:
+            pass
+        return Comparison(reply["agrees"], reply["fields"])
 
     def send(self, header: dict[str, Any], content: bytes) -> str:
         """Sends a request, and returns its ID."""

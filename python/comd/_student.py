@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sized
 from typing import TYPE_CHECKING, Any, Protocol, overload
 
 from comd._errors import ImageError, warn_about_images
-from comd._evaluation import Evaluation, checked_labels, evaluation
+from comd._evaluation import Comparison, Evaluation, checked_labels, evaluation
 from comd._images import Array, ImageBatch, ImageFile, ImageInput, is_single_image, require_batch
 from comd._labels import are_integers, in_class_order, plain_labels, require_one_label_each
 from comd._results import Prediction
@@ -28,6 +28,9 @@ class Backend(Protocol):
 
     def predict(self, images: Iterable[ImageInput]) -> list[Prediction]:
         """Returns a prediction for each image, in order. That of a failed image has an `error`."""
+
+    def compare(self, answer: Any, label: Any) -> Comparison:
+        """Compares a text or a parsed JSON document with its label, as a run's verdict does."""
 
     def close(self) -> None:
         """Frees the model."""
@@ -148,8 +151,9 @@ class Student:
     def evaluate(self, images: ImageBatch, labels: Iterable[Any]) -> Evaluation:
         """Measures the accuracy on labeled images, also for each class or each field.
 
-        An answer is correct if it equals its label. For free text and lists of tags, that is
-        stricter than a run's verdict, which ignores case, punctuation and the order of tags.
+        An answer is correct if it agrees with its label, by the rules of a run's verdict: "3"
+        agrees with "There are three cups", and tags have no order. Two texts that only a reader
+        could compare count as disagreeing.
 
         Args:
             images: many images, which the student should not have been trained on.
@@ -165,7 +169,8 @@ class Student:
             require_one_label_each(len(batch), len(expected))
         predictions = self._predictions(batch)
         require_one_label_each(len(predictions), len(expected))
-        return evaluation(predictions, expected, has_classes=self.choices is not None)
+        has_classes = self.choices is not None
+        return evaluation(predictions, expected, has_classes, self._backend.compare)
 
     def score(self, images: ImageBatch, labels: Iterable[Any]) -> float:
         """Returns the accuracy of `evaluate`, from 0 to 1."""

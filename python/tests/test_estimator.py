@@ -4,6 +4,7 @@ import dataclasses
 import unittest
 
 import comd
+from comd._evaluation import compare_classes
 from support import needs
 
 FAILED = comd.Prediction("", error="it is damaged")
@@ -20,6 +21,9 @@ class EchoBackend:
 
     def predict(self, images):
         return list(images)
+
+    def compare(self, answer, label):
+        return compare_classes(answer, label)
 
 
 def student(choices=None):
@@ -99,6 +103,10 @@ class EvaluationTests(unittest.TestCase):
         self.assertEqual(result.accuracy, 0.5)
         self.assertEqual(result.fields, {"kind": 1, "count": 0.5})
         self.assertIsNone(result.macro_f1)
+
+    def test_the_tags_of_a_classifier_have_no_order(self):
+        found = answers({"tags": ["a", "b"]}, {"tags": ["a"]})
+        self.assertEqual(student().score(found, [{"tags": ["b", "a"]}] * 2), 0.5)
 
     def test_labels_that_would_give_a_meaningless_accuracy_are_refused(self):
         for message, labels in {

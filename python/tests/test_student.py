@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import io
+import json
 import multiprocessing
 import os
 import pickle
@@ -144,6 +145,19 @@ class StudentTests(unittest.TestCase):
         probabilities = self.student.predict_proba(self.paths[:8])
         self.assertEqual(list(self.student.classes_[probabilities.argmax(axis=1)]), answers)
         self.assertEqual(self.student.score(self.paths[:8], answers), 1)
+
+    def test_free_text_is_scored_by_the_rules_of_a_verdict(self):
+        writer = Path(shutil.copytree(self.model, "writer"))
+        task = json.loads((writer / "comd_task.json").read_text())
+        del task["choices"]
+        (writer / "comd_task.json").write_text(json.dumps(task))
+        student = self.enterContext(comd.load(writer, threads=1))
+        images = self.paths[:4]
+        answers = [prediction.answer for prediction in student(images)]
+        self.assertEqual(student.score(images, [f"It is {answer}." for answer in answers]), 1)
+        self.assertEqual(student.score(images, [f"It is not {answer}." for answer in answers]), 0)
+        with self.assertRaisesRegex(TypeError, "bytes"):
+            student.score(images, [answer.encode() for answer in answers])
 
     def test_a_bad_image_is_reported_and_the_others_keep_their_answers(self):
         bad = [b"text", self.first_image[:60], "no.png", ".", None, "\udcff.png"]

@@ -13,12 +13,14 @@ import ComdTasks
 /// The replies themselves are in the run's ledger. In the run's folder `label`,
 /// - `asked.jsonl` has a line for each answered image, with an `AnswerReference`;
 /// - `teacher.jsonl` has a line for each image without a valid answer. The user may delete it to
-///   have the image sent again.
+///   have the image sent again. If the request itself has failed, the line says `"retry": true`.
 final class AskedImages: Sendable {
   private struct Files {
     var answered: PredictionFile
     var unanswered: PredictionFile
     var answers: ReferencedAnswers
+    /// The digests of the lines that `forgetFailedRequests` has deleted.
+    var retried: Set<String> = []
   }
 
   private let files: Mutex<Files>
@@ -89,14 +91,37 @@ final class AskedImages: Sendable {
     }
   }
 
-  func addUnanswered(_ line: StudentLines.Line) throws {
-    let members: [(String, JSONValue)] = [
-      ("image", .string(line.image)),
-      ("answer", .null),
-      ("invalid", .bool(true)),
-      ("digest", .string(line.digest)),
-    ]
-    try files.withLock { try $0.unanswered.append(.members(members)) }
+  /// - Parameter hasReply: false if the request has failed. It is retried only once, or else the
+  ///   images that always fail could stop every later call.
+  func addUnanswered(_ line: StudentLines.Line, hasReply: Bool) throws {
+    try files.withLock { files in
+      var members: [(String, JSONValue)] = [
+        ("image", .string(line.image)),
+        ("answer", .null),
+        ("invalid", .bool(true)),
+        ("digest", .string(line.digest)),
+      ]
+      if !hasReply, !files.retried.contains(line.digest) { members.append(("retry", .bool(true))) }
+      try files.unanswered.append(.members(members))
+    }
+  }
+
+  /// Deletes the lines of the requests that have failed, so that their images are sent again.
+  ///
+  /// - Returns: whether there were any.
+  func forgetFailedRequests() throws -> Bool {
+    try files.withLock { files in
+      var edits: [Int: PredictionFile.Edit] = [:]
+      var digests: Set<String> = []
+      try files.unanswered.forEachPrediction { number, _, members in
+        guard members["retry"] != nil, case .string(let digest) = members["digest"] else { return }
+        edits[number] = .remove
+        digests.insert(digest)
+      }
+      try files.unanswered.apply(edits)
+      files.retried.formUnion(digests)
+      return !edits.isEmpty
+    }
   }
 
   private static func invalidLine(_ number: Int, of file: PredictionFile) -> ComdError {

@@ -64,8 +64,10 @@ struct CertifyingTeacher: Sendable {
     guard let image = try? InputImage(file: path), image.digest.abbreviated == line.digest else {
       throw ComdError.failed("\(path) was changed or removed meanwhile; rerun the command")
     }
+    var hasReply = false
     do {
       var attempt = try await model.attempt(image)
+      hasReply = true
       // The ledger has kept the invalid reply, so a second attempt needs another request.
       if attempt.answer == nil, repetition > 0 {
         attempt = try await model.attempt(image, repetition: repetition)
@@ -75,9 +77,9 @@ struct CertifyingTeacher: Sendable {
       return TeacherReply(answer)
     } catch ComdError.unanswered(let problem) {
       if !isHuman { reporter.warning("the teacher gave no answer about \(problem)") }
-      try asked.addUnanswered(line)
+      try asked.addUnanswered(line, hasReply: hasReply)
       return .unanswered
-    } catch Budget.End.spent, Budget.End.requests {
+    } catch Budget.End.limit {
       return nil
     }
   }

@@ -83,6 +83,9 @@ package struct Labeling: Sendable {
 
     // If a call that has finished is repeated, the teacher need not even be reachable.
     let isDone = try await certification.certifyWithoutRequests(save: files.saveHistory)
+    // Requests that failed in an earlier call are retried, unless the targets are met without them.
+    let isMet = isDone && certification.certificates.allSatisfy(\.isMet)
+    if !isMet, try state.asked.forgetFailedRequests() { return try await certify(state, inference) }
     if isDone {
       run.reporter.info("the certificate needs no further requests")
       return certification

@@ -1,4 +1,5 @@
 import ComdDomain
+import ComdEvaluation
 import ComdTasks
 import Foundation
 
@@ -9,7 +10,7 @@ extension InstructionVerdict {
   private static let examplesInTextMax = 3
 
   /// Some answers always improve by chance, so they would suggest progress where there is none.
-  private var shownAsLearned: [Question] { overall.isBetter ? learned : [] }
+  private var shownAsLearned: [Question] { hasImproved ? learned : [] }
 
   var text: String {
     let parts = [
@@ -57,28 +58,96 @@ extension InstructionVerdict {
       """
   }
 
+  /// What the verdict says first.
+  private enum Outcome {
+    case improved, worse, guessing, unmeasured, uncontrolled, unchanged
+  }
+
+  private var outcome: Outcome {
+    if hasImproved { return .improved }
+    if overall.isWorse { return .worse }
+    /// Whether so many answers are not measured that they may hide a gain over a baseline.
+    func lacksJudge(baseline: Int?) -> Bool {
+      !hasJudgedSample && 5 * ((unmeasuredAnswers ?? 0) + (baseline ?? 0)) > overall.questions
+    }
+    if overall.control != nil, !overall.usesImage {
+      return lacksJudge(baseline: unmeasuredControlAnswers) ? .unmeasured : .guessing
+    }
+    if overall.isBetter { return .uncontrolled }
+    return lacksJudge(baseline: unmeasuredAnswersBefore) ? .unmeasured : .unchanged
+  }
+
+  /// Whether the judged answers stand for all unmeasured ones.
+  private var hasJudgedSample: Bool {
+    (judgedQuestions ?? 0) >= Self.judgedSampleMin && answersWithoutScores == nil
+  }
+
   private var headline: String {
-    if overall.isBetter { return "The student has improved." }
-    if overall.isWorse { return "The student has become worse: try a lower --learning-rate." }
-    return "Inconclusive: fine-tuning has made no clear difference."
+    switch outcome {
+    case .improved: "The student has improved."
+    case .worse: "The student has become worse: try a lower --learning-rate."
+    case .guessing:
+      "The student does not seem to use the image: it is not clearly worse with another image."
+    case .unmeasured: "Inconclusive: too many answers were not measured."
+    case .uncontrolled: "Inconclusive: the student's gain may come from guessing."
+    case .unchanged: "Inconclusive: fine-tuning has made no clear difference."
+    }
   }
 
   private var findings: [String] {
+    let hasOwnSample = hasJudgedSample && (judgedAnswers ?? 0) >= Self.judgedSampleMin
+    let afterIsBound = unmeasuredAnswers != nil && !hasOwnSample
+    let beforeIsBound = unmeasuredAnswersBefore != nil && !hasJudgedSample
     var sentences = [
-      "Its agreement with the teacher is \(percent(overall.after.value)) (95 % interval "
-        + "\(overall.after.range)), against \(percent(overall.before.value)) before fine-tuning."
+      "Its agreement with the teacher is \(afterIsBound ? "at least " : "")"
+        + "\(percent(overall.after.value)) (95 % interval \(overall.after.range)), against "
+        + "\(beforeIsBound ? "at least " : "")\(percent(overall.before.value)) before fine-tuning."
     ]
-    if !overall.isBetter, !overall.isWorse {
-      sentences.append(
-        "For a clearer result, add images and raise --max-teacher-requests, which gives more "
-          + "training and validation questions. Give that run a new --dir.")
+    sentences += [controlSentence, unmeasuredSentence].compactMap(\.self)
+    if skills.count > 1 {
+      let learned = learnedSkills.map(\.name.printableLine)
+      let worse = skills.filter(\.isWorse).map(\.name.printableLine)
+      if !learned.isEmpty {
+        sentences.append("It has learned: \(learned.joined(separator: ", ")).")
+      }
+      if !worse.isEmpty { sentences.append("It is worse at: \(worse.joined(separator: ", ")).") }
     }
-    guard skills.count > 1 else { return sentences }
-    let better = skills.filter(\.isBetter).map(\.name.printableLine)
-    let worse = skills.filter(\.isWorse).map(\.name.printableLine)
-    if !better.isEmpty { sentences.append("It is better at: \(better.joined(separator: ", ")).") }
-    if !worse.isEmpty { sentences.append("It is worse at: \(worse.joined(separator: ", ")).") }
-    return sentences
+    return sentences + (advice.map { [$0] } ?? [])
+  }
+
+  private var controlSentence: String? {
+    guard let control = overall.control, let gain = overall.gainOverControl else {
+      return images > 0 ? "Whether it uses the image was not measured with other images." : nil
+    }
+    return "Given another image with each question, it agrees on \(percent(control.value)), so the "
+      + "right image adds \(String(format: "%.1f", 100 * gain.value)) points (\(gain.range))."
+  }
+
+  private var unmeasuredSentence: String? {
+    let counts = [
+      unmeasuredAnswers.map { "\($0) of its \(overall.questions) answers" },
+      unmeasuredAnswersBefore.map { "\($0) before fine-tuning" },
+      unmeasuredControlAnswers.map { "\($0) with another image" },
+    ].compactMap(\.self)
+    if counts.isEmpty || hasJudgedSample { return nil }
+    let failures = answersWithoutScores.map { " The judge gave no scores for \($0) answers." }
+    return "Some answers were not measured, because they need a judge: "
+      + counts.joined(separator: ", ") + "." + (failures ?? "")
+  }
+
+  private var advice: String? {
+    switch outcome {
+    case .improved, .worse: nil
+    case .unmeasured:
+      "In a new --dir, ask for short answers, or use a higher --max-teacher-requests and a teacher "
+        + "that can judge (or `models.judge`)."
+    case .guessing:
+      "Check in report.html that the teacher's answers depend on the image. If they do, try more "
+        + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
+    case .uncontrolled, .unchanged:
+      "For a clearer result, add images and raise --max-teacher-requests, which gives more "
+        + "training and validation questions. Give that run a new --dir."
+    }
   }
 
   private var remarks: [String] {
@@ -89,32 +158,45 @@ extension InstructionVerdict {
       "The validation set has \(overall.questions) questions\(about)."
         + generated + " Parentheses give 95 % confidence intervals."
     ]
+    if overall.control != nil {
+      sentences.append(
+        "The control is the fine-tuned student with another image. A skill counts as learned if "
+          + "both of its gains are above 0.")
+    }
     if unansweredQuestions > 0 {
-      sentences.append("\(unansweredQuestions) more do not count, because a model gave no answer.")
+      let refused = refusedQuestions.map { " The teacher refused \($0) of them." } ?? ""
+      let isMany = 10 * (unansweredQuestions - (refusedQuestions ?? 0)) > overall.questions
+      let cause = " See the warnings: a teacher that reasons may need a higher --max-new-tokens."
+      sentences.append(
+        "\(unansweredQuestions) more questions do not count, because a model gave no answer."
+          + refused + (isMany ? cause : ""))
     }
     if let lookalikes, lookalikes > 0 {
       sentences.append(
         "At least \(lookalikes) of the validation images look like training images. If they are "
           + "copies, or frames of one video, expect less agreement on new images.")
     }
-    if longAnswers > 0 {
+    if let judgedAnswers, answersWithoutScores == nil {
+      let sample = unmeasuredAnswers.map {
+        ", a random sample of the \($0 + judgedAnswers) that need it"
+      }
       sentences.append(
-        "\(longAnswers) of the teacher's answers are long. They are compared by their words "
-          + "(ROUGE-L), so a correct paraphrase gets little credit.")
-    }
-    if let withoutImages {
-      sentences.append(
-        "As a baseline, the student's agreement is \(percent(withoutImages)) if the images are "
-          + "hidden.")
+        "The judge compared \(judgedAnswers) of the student's answers with the teacher's"
+          + "\(sample ?? "").")
     }
     return sentences
   }
 
   private var skillTable: Table {
+    let hasControl = overall.control != nil
     let rows = ((skills.count > 1 ? skills : []) + [overall]).map { row in
-      [shortened(row.name), "\(row.questions)", row.before.text, row.after.text, row.change.points]
+      let own = [wholePercent(row.before.value), row.after.text, row.change.points]
+      let control = [row.control.map { wholePercent($0.value) }, row.gainOverControl?.points]
+      return [shortened(row.name), "\(row.questions)"] + own
+        + (hasControl ? control.map { $0 ?? "–" } : [])
     }
-    return (["skill", "questions", "before", "after", "change in points"], rows)
+    let header = ["skill", "questions", "before", "after", "gain in points"]
+    return (header + (hasControl ? ["control", "gain over control"] : []), rows)
   }
 
   private var curveTable: Table {

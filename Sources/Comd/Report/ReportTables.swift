@@ -38,7 +38,8 @@ func instructionResultText(_ report: RunReport) -> String {
   let noVerdict =
     textTable(iterations.header, iterations.rows)
     + "\n\nThere is no verdict, because no fine-tuned student was validated. That takes at "
-    + "least one iteration, and a validation set: see --validation-size (`data.validation_size`)."
+    + "least one iteration, and validation questions that the teacher has answered. If it has "
+    + "refused them, a warning says so. Otherwise, see --validation-size (`data.validation_size`)."
   var parts: [String?] = [report.instructionVerdict?.text ?? noVerdict]
   parts += report.setsBesideVerdict.map(\.text)
   parts += (report.faultyWorkers ?? []).map(\.reason)

@@ -5,9 +5,14 @@ import Foundation
 package import ComdStore
 
 extension RunReport.Evaluation {
+  /// How many independent questions the items are worth; nil if that is unknown.
+  var size: Double? {
+    items.flatMap { $0 > 0 ? max(1, min(Double($0), effectiveItems ?? .infinity)) : nil }
+  }
+
   /// The accuracy's 95 % confidence interval.
   private var interval: ClosedRange<Double>? {
-    items.flatMap { confidenceInterval(correct: accuracy * Double($0), of: $0) }
+    size.map { Estimate(fraction: accuracy, of: $0).interval }
   }
 
   /// Half the width of the accuracy's 95 % confidence interval.
@@ -23,7 +28,7 @@ extension RunReport.Evaluation {
 struct ScoreChange {
   var before: Double
   var after: Double
-  /// The number of questions, if it is known.
+  /// The number of independent questions, if it is known.
   var items: Int?
 
   /// Whether the change is within two standard errors of the difference of two proportions. This
@@ -104,7 +109,7 @@ extension RunReport {
       guard let before = share(first), let after = share(last) else { return nil }
       return ScoreChange(
         before: before, after: after,
-        items: category.map { last.itemsByCategory?[$0] } ?? last.items)
+        items: category.map { last.itemsByCategory?[$0] } ?? last.size.map { Int($0) })
     }
 
     /// The categories of all evaluations, sorted.

@@ -79,7 +79,7 @@ package actor ReviewSession {
       throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")
     }
     state = try ReviewState(of: store, answers, task)
-    self.task = task.knowingWords(of: answers.validation.compactMap(\.teacher))
+    self.task = task
     self.folder = folder
     self.answers = answers
     self.card = card

@@ -1,7 +1,9 @@
 import ComdDatasets
+import ComdDistillation
 import ComdDomain
 import ComdFormats
 import ComdLocations
+import ComdRecipes
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -80,7 +82,12 @@ extension RunOptions {
     guard isUnedited else { return false }
     // Options may change freely until the run starts, so that the user can act on a preview.
     if try store?.hasStarted() == false { return true }
-    return saved.withAdjustableValues(of: replacement) == replacement
+    var adjusted = saved.withAdjustableValues(of: replacement)
+    if try store?.allowsNewTokenLimits() == true {
+      adjusted.maxTokens = replacement.maxTokens
+      adjusted.task?.definition.maxTokens = replacement.maxTokens.answer
+    }
+    return adjusted == replacement
   }
 
   /// Names the first differences by their keys in the config file, and says how to go on.
@@ -118,16 +125,17 @@ extension RunSettings {
   fileprivate func withAdjustableValues(of other: RunSettings) -> RunSettings {
     var adjusted = self
     adjusted.budget = other.budget
+    adjusted.method.maxTeacherRequests = other.method.maxTeacherRequests
     for (role, endpoint) in other.endpoints {
       adjusted.endpoints[role]?.price = endpoint.price
     }
     guard let otherTask = other.task else { return adjusted }
+    adjusted.task?.maxTeacherRequests = otherTask.maxTeacherRequests
     adjusted.task?.target = otherTask.target
     adjusted.task?.imageOptions.allowsBlankImages = otherTask.imageOptions.allowsBlankImages
     if isLabeling, other.isLabeling {
       // Both goals are labeling, so this changes only the required agreement.
       adjusted.task?.goal = otherTask.goal
-      adjusted.task?.maxTeacherRequests = otherTask.maxTeacherRequests
     }
     return adjusted
   }

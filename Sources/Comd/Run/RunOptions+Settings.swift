@@ -14,8 +14,8 @@ import ComdTransformer
 // 1. An option that is set.
 // 2. The settings of an earlier run, if the options lack the teacher or the images.
 // 3. The settings saved in the run's folder, but only for the choices that comd made by looking at
-//    the endpoint or the images: the served model and the iterations. A resumed run
-//    has to keep those, even if the endpoint or the images have changed.
+//    the endpoint, the images or the limit: the served model, the iterations and the batch size. A
+//    resumed run has to keep those, even if the endpoint, the images or the limit have changed.
 // 4. The defaults.
 
 extension RunOptions {
@@ -57,7 +57,7 @@ extension RunOptions {
         try chooseStudent(of: task, in: &settings, reporter)
       }
     } else {
-      try chooseFineTuningOnInstructions(in: &settings, saved: saved, reporter)
+      try chooseFineTuningOnInstructions(of: &settings, in: folder, saved: saved, reporter)
       if saved == nil { warnIfTeacherIsSmall(reporter) }
     }
     try applyDescriptions(to: &settings)
@@ -137,6 +137,8 @@ extension RunOptions {
 // MARK: - Defaults
 
 extension RunOptions {
+  private static let smallBatchSize = 4
+
   /// The teacher, the data and the task of these options, with defaults for everything else.
   private func defaultSettings(in folder: String, saved: RunSettings?) throws -> RunSettings {
     let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
@@ -184,13 +186,10 @@ extension RunOptions {
   /// The paper's fine-tuning is for a 7B student and a large dataset. These values were
   /// measured with SmolVLM-256M and about a thousand instructions: see docs/log/loop.md.
   private func chooseFineTuningOnInstructions(
-    in settings: inout RunSettings, saved: RunSettings?, _ reporter: Reporter
-  )
-    throws
-  {
-    let fewRequestsMax = 10_000
-    if settings.method.maxTeacherRequests ?? .max < fewRequestsMax {
-      settings.finetune.batch = 4
+    of settings: inout RunSettings, in folder: String, saved: RunSettings?, _ reporter: Reporter
+  ) throws {
+    if needsSmallBatches(settings, in: folder, saved: saved) {
+      settings.finetune.batch = Self.smallBatchSize
       settings.finetune.virtualRanks = 2
       settings.minSteps.finetune = 15
       // In several iterations, the student sees the earlier answers again anyway.
@@ -201,6 +200,18 @@ extension RunOptions {
     settings.finetune.adapters = LoRAConfig()
     settings.finetune.learningRate = 5e-4
     settings.finetune.warmupRatio = 0.05
+  }
+
+  /// Whether the limit leaves too few answers for the paper's batch size. A run that has started
+  /// keeps its choice, even if the limit has changed.
+  private func needsSmallBatches(_ settings: RunSettings, in folder: String, saved: RunSettings?)
+    -> Bool
+  {
+    if let saved, (try? RunStore(reading: folder).hasStarted()) == true {
+      return saved.finetune.batch == Self.smallBatchSize
+    }
+    let fewRequestsMax = 10_000
+    return settings.method.maxTeacherRequests ?? .max < fewRequestsMax
   }
 
   /// With the default prompts, SmolVLM-500M writes answers or single words instead of instructions.

@@ -70,7 +70,7 @@ public enum Assessment: Hashable, Sendable {
 /// Why a proposed instruction was not admitted to the pools.
 public enum ProposalRejection: Error, Hashable, Sendable {
   case empty
-  /// Malformed: several lines, no letter or digit, too long, truncated, or without choices.
+  /// Malformed: a refusal, not a question, too long, truncated, or without choices.
   case form(String)
   /// Its ROUGE-L F-measure with an instruction about the same image is at or above the limit.
   case tooSimilar(to: InstructionID, rougeL: Double)

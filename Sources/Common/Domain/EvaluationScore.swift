@@ -3,13 +3,15 @@ public enum EvaluationSubject: String, Hashable, Sendable, CaseIterable {
   case teacher, student
   /// The student without the images: a text-only baseline.
   case studentBlind = "student-blind"
+  /// The student with another validation image in the place of each question's own.
+  case studentControl = "student-control"
 
   public var role: ModelRole { self == .teacher ? .teacher : .student }
 }
 
 /// The score of a model on one evaluation set.
 public struct EvaluationScore: Hashable, Codable, Sendable {
-  /// `teacher`, `student`, or `student-blind`: the student without the images.
+  /// The raw value of an `EvaluationSubject`.
   public var subject: String
   public var set: Int
   public var iteration: Int

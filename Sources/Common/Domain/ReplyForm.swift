@@ -26,6 +26,12 @@ public enum ReplyForm: Hashable, Codable, Sendable {
 }
 
 extension ReplyForm {
+  /// A list of new instructions, for an endpoint. Unlike with any other schema, a reply in free
+  /// text is accepted too, because its reader understands both.
+  public static let instructions = ReplyForm.json(
+    schema: #"{"type":"object","properties":{"new_questions":{"type":"array","items":"#
+      + #"{"type":"string"}}},"required":["new_questions"],"additionalProperties":false}"#)
+
   /// The text directly before the reply.
   public var lead: String {
     switch self {
@@ -116,35 +122,4 @@ public func comparable(_ answer: String) -> String {
   while let first = text.first, "\"'`* ".contains(first) { text.removeFirst() }
   while let last = text.last, "\"'`* .,;:!?".contains(last) { text.removeLast() }
   return String(text)
-}
-
-/// Whether a reply is a short refusal in English, such as "I'm sorry, but I can't help with that."
-/// "I can't see a dog" is an answer.
-public func isRefusal(_ reply: String) -> Bool {
-  guard reply.utf8.count <= 400 else { return false }
-  let plain = String(reply.lowercased().filter { $0 != "'" && $0 != "’" })
-  let words = plain.split { !$0.isLetter }
-  let subject = words.prefix(while: RefusalWords.apologies.contains)
-  let modal = words.dropFirst(subject.count).prefix {
-    RefusalWords.negations.contains($0) || ["can", "able", "be", "to"].contains($0)
-  }
-  let rest = words.dropFirst(subject.count + modal.count)
-  // As in "…, but he wears a hat", unlike "…, but I can describe the scene".
-  let answers = rest.drop { $0 != "but" }.dropFirst().first.map {
-    !["i", "if", "you"].contains($0)
-  }
-  return subject.contains { $0 == "i" || $0 == "im" }
-    && modal.contains(where: RefusalWords.negations.contains)
-    && rest.first.map(RefusalWords.verbs.contains) == true && answers != true
-}
-
-private enum RefusalWords {
-  static let apologies = set(
-    "i im am sorry apologize apologies my but unfortunately afraid as an a ai language model will")
-  static let negations = set("cant cannot not wont unable")
-  static let verbs = set(
-    "help assist comply fulfill provide identify analyze process answer do describe view share "
-      + "transcribe interpret disclose engage")
-
-  private static func set(_ words: String) -> Set<Substring> { Set(words.split(separator: " ")) }
 }

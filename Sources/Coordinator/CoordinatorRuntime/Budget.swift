@@ -1,5 +1,5 @@
 import ComdBlobStore
-import ComdCoordinatorCore
+package import ComdCoordinatorCore
 package import ComdDomain
 package import ComdEndpoints
 import Foundation
@@ -11,21 +11,16 @@ package import ComdStore
 package struct Budget: Sendable {
   /// Why no further request is sent.
   package enum End: Error, CustomStringConvertible {
-    case spent(Double, of: Double)
+    case limit(ReachedLimit)
     /// The cost is unknown, because an endpoint reports no usage.
     case uncounted(ModelRole)
-    case requests(Int)
 
     package var description: String {
       switch self {
-      case .spent(let cost, let budget):
-        "API usage has cost up to \(rounded(cost, 4)), and another request may exceed the "
-          + "budget of \(budget): raise --budget (`budget`) and rerun the command to resume"
+      case .limit(let limit): limit.description
       case .uncounted(let role):
         "the \(role.rawValue)'s endpoint does not report token usage (`usage`), so `budget` cannot "
           + "be enforced: remove the budget, or this model's price"
-      case .requests(let limit):
-        "the teacher has got its \(limit) requests: raise --max-teacher-requests"
       }
     }
   }
@@ -39,15 +34,12 @@ package struct Budget: Sendable {
 
   /// The budget of a run.
   package init(_ settings: RunSettings, store: RunStore) {
-    // The judge and the augmentor are the teacher, unless they are separate models.
-    func owner(_ role: ModelRole) -> ModelRole { settings.model(of: role) == nil ? .teacher : role }
+    let teacherRoles = settings.teacherRoles
+    func owner(_ role: ModelRole) -> ModelRole { teacherRoles.contains(role) ? .teacher : role }
     ledger = store.ledger
     amount = settings.budget
     prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
-    requests = (
-      settings.teacherRequestLimit,
-      ModelRole.allCases.filter { owner($0) == .teacher }
-    )
+    requests = (settings.teacherRequestLimit, teacherRoles)
     spareRequests = settings.spareTeacherRequests
   }
 
@@ -120,10 +112,10 @@ package struct Budget: Sendable {
 
   /// Requests in flight, and the one to be sent, cost as much as the most expensive one so far.
   private func check(_ totals: [ModelRole: Ledger.Total], for asking: ModelRole) throws(End) {
-    if let limit = requests.limit, requests.roles.contains(asking),
-      requests.roles.reduce(0, { $0 + (totals[$1]?.usage.requests ?? 0) }) > limit
-    {
-      throw .requests(limit)
+    if let limit = requests.limit, requests.roles.contains(asking) {
+      // The totals include the request that is to be sent.
+      let sent = requests.roles.reduce(0) { $0 + (totals[$1]?.usage.requests ?? 0) } - 1
+      if sent >= limit { throw .limit(.requests(sent: sent, limit: limit)) }
     }
     guard let amount else { return }
     var cost = 0.0
@@ -137,6 +129,13 @@ package struct Budget: Sendable {
       cost = cost + own
       before = before + (price.cost(of: used) ?? 0)
     }
-    if cost > amount { throw .spent(before, of: amount) }
+    if cost > amount { throw .limit(.budget(spent: before, limit: amount)) }
+  }
+}
+
+extension RunSettings {
+  /// The judge and the augmentor are the teacher, unless they are separate models.
+  var teacherRoles: [ModelRole] {
+    ModelRole.allCases.filter { $0 == .teacher || model(of: $0) == nil }
   }
 }

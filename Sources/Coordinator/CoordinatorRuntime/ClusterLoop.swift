@@ -36,6 +36,8 @@ package actor ClusterLoop: WorkerHost {
   /// Progress of input preparation, before there are jobs.
   private let progress: PreparationProgress
 
+  private var jobLimit: JobLimit?
+
   private var connections: WorkerConnections
   /// Workers in this process.
   private var inProcess: [WorkerID: @Sendable (CoordinatorMessage) -> Void] = [:]
@@ -54,7 +56,7 @@ package actor ClusterLoop: WorkerHost {
   package init(
     machine: consuming RunMachine, store: RunStore, control: MessageServer,
     progress: PreparationProgress = PreparationProgress(),
-    silenceAtWork: Duration? = nil, log: Logger,
+    jobLimit: JobLimit? = nil, silenceAtWork: Duration? = nil, log: Logger,
     restore: (@Sendable () throws -> RunMachine)? = nil,
     nameFiles: @escaping @Sendable (String) -> String = { $0 }
   ) {
@@ -62,6 +64,7 @@ package actor ClusterLoop: WorkerHost {
     self.store = store
     connections = WorkerConnections(control, silenceAtWork: silenceAtWork, log: log)
     self.progress = progress
+    self.jobLimit = jobLimit
     tensorBoard = TensorBoardLog(store: store, log: log)
     self.log = log
     self.nameFiles = nameFiles
@@ -295,7 +298,8 @@ package actor ClusterLoop: WorkerHost {
       let found = queries.compactMap { query in
         known[query.address].map { KnownResult(job: query.job, result: $0) }
       }
-      return decide(.lookedUp(asked: queries.map(\.job), found: found))
+      let declined = declineBeyondLimit(queries.filter { known[$0.address] == nil })
+      return declined + decide(.lookedUp(asked: queries.map(\.job), found: found))
     case .recall(let report, let worker):
       guard let accepted = try store.acceptedResult(of: report.job) else { return [] }
       return decide(.recalled(report, from: worker, accepted))
@@ -308,6 +312,16 @@ package actor ClusterLoop: WorkerHost {
     }
     inboxChanged.raise()
     return []
+  }
+
+  /// Declines those of these jobs that the `JobLimit` does not allow, before they are queued.
+  private func declineBeyondLimit(_ queries: [AddressQuery]) -> [Effect] {
+    let declined = queries.filter { query in
+      guard let role = machine.role(of: query.job) else { return false }
+      return jobLimit?.admit(query.address, of: role) == false
+    }
+    guard let limit = jobLimit?.reached, !declined.isEmpty else { return [] }
+    return decide(.declined(declined.map(\.job), limit))
   }
 
   /// Stores the manifest of a checkpoint whose shards are stored.

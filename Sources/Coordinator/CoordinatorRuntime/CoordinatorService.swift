@@ -111,6 +111,9 @@ public struct CoordinatorService: Sendable {
 
     if settings.verify > 0, let unverifiable = settings.unverifiable { log.info("\(unverifiable)") }
     for worker in keys.revoked.subtracting(try revoked.names()).sorted() { try revoked.add(worker) }
+    // What has made them fail may have been fixed since the last start.
+    let retried = try store.discardQuarantinedJobs()
+    if retried > 0 { log.notice("retrying \(retried) quarantined jobs") }
     let restore = { @Sendable () throws -> RunMachine in
       try RunMachine(
         settings: store.machineSettings(settings), restored: store.restore(),
@@ -118,8 +121,9 @@ public struct CoordinatorService: Sendable {
     }
     fileDigests.relocate(to: settings.data.images)
     let loop = ClusterLoop(
-      machine: try restore(), store: store, control: control, progress: opened.progress, log: log,
-      restore: restore, nameFiles: { fileDigests.withNames($0) })
+      machine: try restore(), store: store, control: control, progress: opened.progress,
+      jobLimit: try JobLimit(settings, store: store), log: log, restore: restore,
+      nameFiles: { fileDigests.withNames($0) })
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
       uploads: store.uploads, uploadBytesMax: { store.uploadBytesMax },
@@ -137,6 +141,7 @@ public struct CoordinatorService: Sendable {
     {
       try fileDigests.content(of: $0)
     }
+    try await services.recallAnswers(from: store)
 
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [

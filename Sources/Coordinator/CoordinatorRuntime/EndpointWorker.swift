@@ -3,6 +3,7 @@ import ComdDomain
 import ComdEndpoints
 import ComdExecutors
 import Logging
+import ComdSettings
 import ComdStore
 import ComdTransport
 
@@ -19,7 +20,9 @@ actor EndpointWorker {
   private var questions: [JobID: Task<Void, Never>] = [:]
   /// Results not yet reported to the loop.
   private var ended: [JobReport] = []
-  /// Why the run cannot go on: the budget is spent, every request fails, or the ledger does.
+  /// Jobs that a limit does not allow, and that are not yet reported to the loop.
+  private var declined: [(job: JobID, limit: ReachedLimit)] = []
+  /// Why the run cannot go on: the cost is unknown, every request fails, or the ledger does.
   private var failure: (any Error)?
   private let endings = Signal()
   /// Results reported to the loop but not acknowledged. The loop drops results while it rereads its
@@ -43,7 +46,7 @@ actor EndpointWorker {
 
   /// Works until the run is over or the task is cancelled.
   ///
-  /// - Throws: `Budget.End` when the budget is spent; `EndpointFailing`.
+  /// - Throws: `Budget.End.uncounted` or `EndpointFailing`.
   func run() async throws {
     let (messages, inbox) = AsyncStream.makeStream(of: CoordinatorMessage.self)
     await loop.connect(id) { inbox.yield($0) }
@@ -89,15 +92,16 @@ actor EndpointWorker {
     guard let request = assignment.request.generation, let backend = service.backends[role]
     else { return }
     do {
-      let reply: Reply
-      do {
-        reply = try await backend.answer(request, images: request.prompt.images(from: image))
-      } catch Budget.End.requests(let limit) {
-        // Interruptions have used up the spare requests. The run continues with its answers.
-        reply = Reply(.failure(.requestRefused("\(Budget.End.requests(limit))")))
-      }
+      let reply = try await backend.answer(request, images: request.prompt.images(from: image))
       guard questions.removeValue(forKey: assignment.job) != nil else { return }
       ended.append(JobReport(assignment, reply.outcome))
+    } catch Budget.End.limit(let limit) {
+      guard questions.removeValue(forKey: assignment.job) != nil else { return }
+      declined.append((assignment.job, limit))
+    } catch let failing as EndpointFailing where role.isDispensable {
+      // Only the job fails, so the recipe decides what follows.
+      guard questions.removeValue(forKey: assignment.job) != nil else { return }
+      ended.append(JobReport(assignment, .failure(.requestRefused("\(failing)"))))
     } catch is CancellationError {
       return
     } catch {
@@ -108,7 +112,7 @@ actor EndpointWorker {
 
   /// Jobs whose results may still have to be reported.
   private var answered: Set<JobID> {
-    Set(ended.map(\.job) + unacknowledged.keys.map(\.job))
+    Set(ended.map(\.job) + declined.map(\.job) + unacknowledged.keys.map(\.job))
   }
 
   /// Reports results as they arrive, batching those that arrive together.
@@ -116,6 +120,11 @@ actor EndpointWorker {
     while !Task.isCancelled {
       await endings.wait()
       if let failure { throw failure }
+      if let limit = declined.last?.limit {
+        let jobs = declined.map(\.job)
+        declined = []
+        try await loop.handle(.declined(jobs, limit))
+      }
       let taken = ended
       ended = []
       if taken.isEmpty { continue }

@@ -70,6 +70,19 @@ package struct ModelServices: Sendable {
     }
   }
 
+  /// Tells each client of a request that it has answered in an earlier start. A resumed run may
+  /// begin with the requests that have failed before, which would look like a broken endpoint.
+  func recallAnswers(from store: RunStore) async throws {
+    for service in services {
+      guard let client = service.client else { continue }
+      // The latest replies may be refusals, but a client stops after 20 of those in a row.
+      for (request, result) in try store.latestAnswers(of: service.role, count: 40) {
+        guard let request = request.generation else { continue }
+        await client.recall(result, to: request, images: request.prompt.images(from: image))
+      }
+    }
+  }
+
   /// Checks each endpoint with a one-token request, before the run incurs other costs.
   ///
   /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does

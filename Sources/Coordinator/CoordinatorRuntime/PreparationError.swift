@@ -20,6 +20,11 @@ package enum PreparationError: Error, CustomStringConvertible {
   case otherInputs(folder: String, changed: [String])
   case otherModel(role: String, path: String, folder: String)
 
+  /// What to do about a run that has stored useless replies.
+  package static let newRunAdvice =
+    "A rerun would reuse the teacher's replies: fix the teacher or the prompt, and start a new run "
+    + "with another --dir"
+
   package var description: String {
     switch self {
     case .model(let path, let what): return "\(path): \(what)"
@@ -45,7 +50,8 @@ package enum PreparationError: Error, CustomStringConvertible {
         """
     case .noTrainingData(let training, let records, let first):
       let reason = first.map { "; first error: \($0)" } ?? ""
-      return "\(training): none of \(records) records is usable for training\(reason)"
+      let problem = "\(training): none of \(records) records is usable for training\(reason)"
+      return training == .pretraining ? problem : "\(problem). \(Self.newRunAdvice)"
     case .otherInputs(let folder, let changed):
       return
         "\(folder) was started with \(changed.joined(separator: ", ")): restore the original "

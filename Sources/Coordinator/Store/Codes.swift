@@ -8,7 +8,8 @@ import Foundation
 enum JobStateCode: Int {
   case open = 0
   case leased, done, quarantined
-  /// The job is no longer needed, or it was derived from the results of a faulty worker.
+  /// The job is no longer needed, a limit has declined it, a restart has ended its quarantine, or
+  /// it was derived from the results of a faulty worker.
   case discarded
   /// The job was done, but by a worker that has since been found faulty.
   case retracted

@@ -31,7 +31,11 @@ enum ScoreRequest: Int, Comparable {
 
   /// The form of request that is tried first for a format of reply.
   init(first form: ReplyForm) {
-    self = form.responseSchema == nil ? .probabilities : .schemaAndProbabilities
+    if form == .instructions {
+      self = .schema
+    } else {
+      self = form.responseSchema == nil ? .probabilities : .schemaAndProbabilities
+    }
   }
 
   var hasSchema: Bool { self == .schema || self == .schemaAndProbabilities }
@@ -48,6 +52,7 @@ enum ScoreRequest: Int, Comparable {
   /// The next, more widely supported fallback; nil if it would not change the request.
   func simpler(for form: ReplyForm) -> ScoreRequest? {
     switch form {
+    case .instructions: self == .plain ? nil : .plain
     case .scores: self == .schema ? .plain : ScoreRequest(rawValue: rawValue + 1)
     case .classification, .json: ScoreRequest(rawValue: rawValue + 1)
     case .preference, .choice: hasProbabilities ? .schema : nil

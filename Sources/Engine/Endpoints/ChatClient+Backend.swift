@@ -39,11 +39,14 @@ extension ChatClient: Backend {
   private func problem(with result: GenerationResult, in form: ReplyForm) -> String? {
     let text = result.text
     let isValid = form.canonical(result.text) != nil
-    let refuses = isRefusal(text) && !(isValid && form.responseSchema != nil)
+    let isDocument = isValid && form.responseSchema != nil && form != .instructions
+    let refuses = isRefusal(text) && !isDocument
     if isValid, !refuses, !trimmed(text).isEmpty { return nil }
     return "\(address): the reply \(String(text.prefix(100)).debugDescription) is "
       + (refuses ? "a refusal: " : "not a valid answer: ")
-      + (result.stop.isTruncated ? "raise --max-new-tokens" : "change the prompt or the model")
+      + (result.stop.isTruncated
+        ? "raise --max-new-tokens"
+        : "check that the model takes images, or change the prompt or the model")
   }
 
   private func outcome(of reply: ChatReply, to request: GenerationRequest, _ images: [InputImage])
@@ -90,6 +93,15 @@ extension ChatClient: Backend {
       return streak.succeeded()
     }
     throw stop("\(count) requests in a row got no valid answer: \(reason)")
+  }
+
+  /// Takes an answer from before this client existed as its `lastAnswered`, unless the answer is
+  /// invalid or the client has one.
+  package func recall(
+    _ result: GenerationResult, to request: GenerationRequest, images: [InputImage]
+  ) {
+    guard lastAnswered == nil, problem(with: result, in: request.form) == nil else { return }
+    lastAnswered = (request, images)
   }
 
   /// Sends a one-token request to verify the credentials and the model name.

@@ -126,7 +126,10 @@ public actor ChatClient {
       }
       // Other requests may have discovered the server's capabilities in the meantime.
       let asksForLogprobs = acceptsLogprobs ?? !failures.isLastAttempt
-      if !isText {
+      if request.form == .instructions, failures.count > 0, !acceptsTask {
+        // Some servers fail on a schema instead of rejecting it.
+        scores = .plain
+      } else if !isText {
         scores = max(scores, self.scores)
       } else if !asksForLogprobs {
         // Some servers fail on logprobs instead of rejecting them.
@@ -141,7 +144,8 @@ public actor ChatClient {
         let isNewFallback =
           isText ? acceptsLogprobs == nil && scores == .plain : scores > self.scores
         if isNewFallback, let lastError, scores != ScoreRequest(first: request.form) {
-          let dropped = scores.hasProbabilities ? "`response_format`" : "logprobs"
+          let keepsLogprobs = scores.hasProbabilities || request.form == .instructions
+          let dropped = keepsLogprobs ? "`response_format`" : "logprobs"
           notify("the endpoint is asked without \(dropped) from now on: \(lastError)")
           for format in refused { options.onRefusal(format.name(for: request.form)) }
         }

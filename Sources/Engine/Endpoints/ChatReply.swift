@@ -117,7 +117,8 @@ private let completeEndings: Set = [
 
 private let reasoningUsedAllTokens =
   "reasoning used all tokens, which are billed: raise --max-new-tokens, or limit the reasoning "
-  + #"with --teacher-extra-body (`extra_body`), such as '{"reasoning_effort": "minimal"}'"#
+  + "in a new run, with --teacher-extra-body (`extra_body`), such as "
+  + #"'{"reasoning_effort": "minimal"}'"#
 
 private func readAnswer(
   _ data: Data, to asked: GenerationRequest, maxTokens: Int?

@@ -21,6 +21,8 @@ extension ReplyForm {
   /// `response_format` to the model.
   var instruction: String? {
     switch self {
+    // The prompt asks for a list, which is also what a server gives that ignores the schema.
+    case .instructions: nil
     case .classification(let names, _): "Answer with one of: " + listing(names)
     case .json(let schema): "Answer with a JSON document of this schema: " + schema
     case .text, .scores, .preference, .choice, .features: nil
@@ -30,6 +32,7 @@ extension ReplyForm {
   /// The reply as the built-in engine would write it; nil if it does not have this format.
   func canonical(_ reply: String) -> String? {
     switch self {
+    case .instructions: return reply
     case .classification(let names, _):
       let document = JSONSchema.jsonObject.canonical(reply)
         .flatMap { try? JSONParser.parse(Array($0.utf8), .strict) }

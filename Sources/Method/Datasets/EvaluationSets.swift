@@ -4,7 +4,7 @@ import Foundation
 
 /// The ground truth that an answer is compared with.
 public enum ExpectedAnswer: Hashable, Sendable {
-  /// A short string, compared after normalization.
+  /// An answer with which a reply has to agree, in any words.
   case exact(String)
   /// Multiple choice: the correct letter, and all choices starting from A.
   case choice(letter: String, choices: [String])

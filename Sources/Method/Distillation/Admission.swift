@@ -56,7 +56,7 @@ public func admit(
     let outcome: ProposalOutcome
     do throws(ProposalRejection) {
       guard let reply = proposal.reply else { throw .failed }
-      if proposal.isTruncated { throw .form("cut off") }
+      if proposal.isTruncated { throw .form("truncated") }
       let text = try cleanProposal(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
       if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {

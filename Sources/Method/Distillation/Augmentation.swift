@@ -29,36 +29,35 @@ public func chooseForAugmentation(
 
 /// Extracts the new instruction from an augmentor's reply.
 ///
-/// Strips white space, quotation marks and emphasis around the text, and a label such as `New
-/// question:` before it. Rejects a reply that is empty, has more than one line, no letter or digit,
-/// or more than `charactersMax` characters.
+/// It may be JSON, or text with an introduction, Markdown, a label such as `New question:`, and an
+/// answer or a remark after the instruction.
 ///
 /// - Parameter source: the instruction that the augmentor was given. If it has lettered choices,
 ///   the new one must have them, too; text after the old choices is appended to the new ones.
 ///   Otherwise, the reply may end with lines of the source, such as a format instruction.
+/// - Throws: for a reply without an instruction, such as a refusal, and for an instruction of more
+///   than `charactersMax` characters.
 public func cleanProposal(
   _ reply: String, like source: String, charactersMax: Int
 ) throws(ProposalRejection) -> String {
-  var text = bare(reply)
-  guard !text.isEmpty else { throw .empty }
+  let spoken = withoutReasoning(reply) ?? ""
+  let written = structuredItems(in: spoken).map { $0.first ?? "" } ?? spoken
+  guard !trimmed(written).isEmpty else { throw .empty }
+  if isRefusal(written) { throw .form("a refusal") }
+
+  var stem = written
   var ending = ""
   if let old = ChoiceQuestion(source) {
-    guard let new = ChoiceQuestion(text) else { throw .form("without choices") }
-    text = new.question
+    let plain = written.replacing("**", with: "")
+    guard let new = ChoiceQuestion(plain) else { throw .form("without choices") }
+    let lines = nonBlankLines(of: plain).prefix { choice($0, "A") == nil }
+    stem = lines.filter { !isChatter($0) || $0.contains("?") }.joined(separator: " ")
+    if stem.isEmpty { throw .empty }
     ending = "\n" + (new.choices + old.behind).joined(separator: "\n")
-  } else if case let lines = nonBlankLines(of: text),
-    lines.dropFirst().allSatisfy({ source.contains($0) })
-  {
-    text = lines.first ?? ""
-    ending = lines.dropFirst().map { "\n" + $0 }.joined()
   }
-  guard !text.contains(where: \.isNewline) else { throw .form("more than one line") }
-  text = bare(text)
-  guard !text.isEmpty else { throw .empty }
-  guard text.contains(where: { $0.isLetter || $0.isNumber }) else {
-    throw .form("no letter or digit")
-  }
-  text += ending
+  // Its choices make any sentence a question, such as one that they complete.
+  let found = instruction(in: stem, like: source) ?? (ending.isEmpty ? nil : stem)
+  guard let text = found.map({ $0 + ending }) else { throw .form("not a question") }
   guard text.count <= charactersMax else {
     throw .form("longer than \(charactersMax) characters")
   }
@@ -111,38 +110,4 @@ private func choice(_ line: String, _ letter: Character) -> String? {
   }
   let text = trimmed(rest.dropFirst(2))
   return text.isEmpty ? nil : text
-}
-
-/// Strips the labels, quotes and emphasis that models put around the text.
-private func bare(_ text: String) -> String {
-  withoutMarks(withoutLabel(withoutMarks(trimmed(text))))
-}
-
-private let labels = [
-  "new question:", "new instruction:", "question:", "instruction:", "new question or instruction:",
-  "新问题:", "问题:", "新しい質問:", "質問:", "новый вопрос:", "вопрос:", "nueva pregunta:", "pregunta:",
-  "given question:", "nouvelle question:", "neue frage:", "frage:",
-]
-
-private func withoutLabel(_ text: String) -> String {
-  let start = folded(trimmed(text.prefix(60).filter { !"*#_".contains($0) }))
-  guard labels.contains(where: start.hasPrefix),
-    let colon = text.firstIndex(where: { ":：".contains($0) })
-  else { return text }
-  // The label may be emphasized together with its colon.
-  return trimmed(text[text.index(after: colon)...].drop { "*_".contains($0) })
-}
-
-private func withoutMarks(_ text: String) -> String {
-  let pairs = [
-    ("**", "**"), ("*", "*"), ("\"", "\""), ("“", "”"), ("„", "“"), ("'", "'"), ("`", "`"),
-    ("«", "»"),
-    ("「", "」"), ("『", "』"),
-  ]
-  for (open, close) in pairs
-  where text.count >= open.count + close.count && text.hasPrefix(open) && text.hasSuffix(close) {
-    let inside = text.dropFirst(open.count).dropLast(close.count)
-    if !inside.contains(open), !inside.contains(close) { return trimmed(inside) }
-  }
-  return text
 }

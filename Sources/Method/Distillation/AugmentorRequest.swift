@@ -24,54 +24,17 @@ public struct AugmentorRequest: Hashable, Sendable {
       return sources.map { Proposal(from: $0.id, images: images, reply: nil) }
     }
     let text = withoutReasoning(reply.text) ?? ""
-    let items = sources.count == 1 ? [1: [text]] : listItems(in: text, count: sources.count)
-    let lastNumber = items.keys.max() ?? 0
-    return zip(sources, 1...).map { source, number in
+    let isTruncated = reply.stop.isTruncated
+    let (texts, complete) =
+      sources.count == 1
+      ? ([text], isTruncated ? 0 : 1)
+      : instructions(inList: text, like: sources.map(\.text), isTruncated: isTruncated)
+    return sources.indices.map { index in
       Proposal(
-        from: source.id, images: images, reply: instruction(in: items[number] ?? [], like: source),
-        isTruncated: reply.stop.isTruncated && number >= lastNumber)
+        from: sources[index].id, images: images, reply: texts[index], isTruncated: index >= complete
+      )
     }
   }
-}
-
-/// The lines of each item of a list, by its number from 1. Lines without numbers are a list only if
-/// there are `count` of them, which a refusal rarely has.
-private func listItems(in text: String, count: Int) -> [Int: [String]] {
-  let lines = nonBlankLines(of: text.replacing("**", with: ""))
-  var items: [(number: Int, lines: [String])] = []
-  for line in lines {
-    if let (number, rest) = numbered(line) {
-      items.append((number, [rest]))
-    } else if !items.isEmpty {
-      items[items.count - 1].lines.append(line)
-    }
-  }
-  if items.isEmpty, lines.count == count {
-    items = zip(1..., lines).map { number, line in
-      (number, [trimmed(line.drop { "-•*".contains($0) })])
-    }
-  }
-  return Dictionary(items.map { ($0.number, $0.lines) }) { first, _ in first }
-}
-
-/// Splits a line such as `2. text`, `(2) text` or `Question 2: text`.
-private func numbered(_ line: String) -> (number: Int, rest: String)? {
-  let start = line.drop { "# (".contains($0) }.trimmingPrefix("Question ")
-  let digits = start.prefix(while: \.isNumber)
-  let rest = start.dropFirst(digits.count)
-  guard let number = Int(folded(String(digits))), let mark = rest.first, ".):．）：、".contains(mark)
-  else { return nil }
-  return (number, trimmed(rest.dropFirst()))
-}
-
-/// An item's instruction, without a heading before it or remarks after it; empty if the augmentor
-/// has skipped the source.
-private func instruction(in item: [String], like source: Instruction) -> String {
-  let hasHeading = item.count > 1 && (item[0].isEmpty || item[0].hasSuffix(":"))
-  let lines = item.dropFirst(hasHeading ? 1 : 0)
-  guard let first = lines.first, !first.hasPrefix("N/A") else { return "" }
-  let formatInstructions = lines.dropFirst().prefix { source.text.contains($0) }
-  return ([first] + formatInstructions).joined(separator: "\n")
 }
 
 extension Method {

@@ -79,7 +79,7 @@ public func admitFirstInstructions(
   return zip(replies, 1...).map { reply, number in
     do throws(ProposalRejection) {
       guard let raw = reply.text else { throw .failed }
-      if reply.isTruncated { throw .form("truncated at max_new_tokens.instruction") }
+      if reply.isTruncated { throw .form("truncated") }
       let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
       let (preamble, rest) = prompts.bootstrapText(for: reply.type)
       if isEcho(text, of: preamble + "\n" + rest) { throw .form("repeats the prompt") }

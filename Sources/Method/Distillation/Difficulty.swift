@@ -61,6 +61,13 @@ public func assess(
     difficult: value >= threshold)
 }
 
+/// Whether the judge takes the student's answer to be the teacher's in other words: both are good,
+/// and about equally so. That is the paper's test for an easy instruction, with its threshold.
+public func judgeFindsAgreement(teacherFirst: ScorePair, studentFirst: ScorePair) -> Bool {
+  difficulty(meanScores(teacherFirst: teacherFirst, studentFirst: studentFirst))
+    < Method().threshold
+}
+
 /// Whether the judge's verdict is unchanged when the answers are swapped: the same answer wins in
 /// both orders, or both are ties.
 public func isOrderConsistent(teacherFirst: ScorePair, studentFirst: ScorePair) -> Bool {

@@ -36,6 +36,13 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
     type = instruction.type
   }
 
+  /// The same question about other images. An image without a replacement stays.
+  public func replacingImages(by replacements: [Digest: Digest]) -> EvaluationQuestion {
+    var question = self
+    question.messages = messages.map { $0.mapImages { replacements[$0] ?? $0 } }
+    return question
+  }
+
   public init(images: [Digest], text: String, answerPrefix: String? = nil) {
     messages = [.user(text, images: images)]
     self.answerPrefix = answerPrefix

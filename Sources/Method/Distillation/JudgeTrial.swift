@@ -29,6 +29,12 @@ public struct JudgeTrial: Hashable, Sendable {
     public var used: ScoreSource
     /// Of the last way in which the judge was asked.
     public var check: JudgeCheck
+    /// The pairs whose wrong answer it scores about as high as the right one. Absent in comd 3.0.
+    public var acceptedWrongAnswers: Int?
+
+    /// A judge that gives 9 to every right answer and 8 to every wrong one can rank them, but would
+    /// let any student agree with its teacher.
+    public var isLenient: Bool { (acceptedWrongAnswers ?? 0) > check.pairs / 3 }
   }
 
   /// With fewer pairs, the judge is not tested.
@@ -36,7 +42,7 @@ public struct JudgeTrial: Hashable, Sendable {
   /// All pairs, in both orders, in both ways of asking.
   static let requestsMax = 4 * pairsRange.upperBound
   /// These are asked first, and show whether the replies have scores at all.
-  private static let pilotPairs = 4
+  public static let pilotPairs = 4
 
   private let configured: ScoreSource
   private var asked: Set<Question> = []
@@ -49,24 +55,29 @@ public struct JudgeTrial: Hashable, Sendable {
   /// the student's place. That instruction has the same text where possible, so that the judge has
   /// to look at the image.
   ///
-  /// - Parameter answer: returns the teacher's answer; nil if there is none.
+  /// - Parameters:
+  ///   - count: the fewest pairs that are a test, and the most that are drawn.
+  ///   - differ: whether another answer is a wrong one to the instruction.
+  ///   - answer: returns the teacher's answer; nil if there is none.
   public static func pairs(
-    of instructions: [Instruction], seed: UInt64, answer: (Instruction) throws -> String?
+    of instructions: [Instruction], seed: UInt64, count: ClosedRange<Int> = pairsRange,
+    differ: (AnswerPair) -> Bool = { similarity(of: $0.student, to: $0.teacher) < 0.7 },
+    answer: (Instruction) throws -> String?
   ) rethrows -> [AnswerPair] {
     var random = SeededRandom(seed: seed, "judge trial")
     let sample = try random.shuffled(instructions).prefix(200).compactMap { instruction in
       try answer(instruction).map { (asked: instruction, answer: $0) }
     }
     var pairs: [AnswerPair] = []
-    for (index, (asked, answer)) in sample.enumerated() where pairs.count < pairsRange.upperBound {
+    for (index, (asked, answer)) in sample.enumerated() where pairs.count < count.upperBound {
       let others = (sample[index...] + sample[..<index]).filter {
         asked.images.isEmpty ? $0.asked.text != asked.text : $0.asked.images != asked.images
       }
       let other = (others.filter { $0.asked.text == asked.text } + others).prefix(20)
-        .first { similarity(of: $0.answer, to: answer) < 0.7 }
-      if let other { pairs.append(AnswerPair(asked, teacher: answer, student: other.answer)) }
+        .map { AnswerPair(asked, teacher: answer, student: $0.answer) }.first(where: differ)
+      if let other { pairs.append(other) }
     }
-    return pairs.count < pairsRange.lowerBound ? [] : pairs
+    return pairs.count < count.lowerBound ? [] : pairs
   }
 
   /// How the judge is asked in attempt 1 or 2.
@@ -100,8 +111,13 @@ public struct JudgeTrial: Hashable, Sendable {
     guard let attempt = (1...2).last(where: { self.check($0).pairs > 0 }) else { return nil }
     let check = self.check(attempt)
     let passes = check.isReadable && check.beatsChance
+    let accepted = (0..<Self.pairsRange.upperBound).count { pair in
+      let both = questions(pair, attempt).compactMap { replies[$0] }
+      return both.count == 2 && judgeFindsAgreement(teacherFirst: both[0], studentFirst: both[1])
+    }
     return Outcome(
-      configured: configured, used: passes ? scores(attempt: attempt) : .agreement, check: check)
+      configured: configured, used: passes ? scores(attempt: attempt) : .agreement, check: check,
+      acceptedWrongAnswers: accepted)
   }
 
   private func questions(_ pair: Int, _ attempt: Int) -> [Question] {
@@ -133,6 +149,11 @@ extension JudgeTrial.Outcome: CustomStringConvertible {
     let result =
       "prefers the matching answer in \(check.agreed) of \(check.pairs) test pairs"
       + (undecided > 0 ? " (\(undecided) are ties or have no scores)" : "")
+    if used != .agreement, isLenient, let acceptedWrongAnswers {
+      return "the judge \(result), but scores \(acceptedWrongAnswers) of the wrong answers almost "
+        + "as high, so the verdict does not use it. To use a judge, set a stricter one as "
+        + "`models.judge` in a new run"
+    }
     if used == configured { return "the judge " + result }
     if used != .agreement {
       return "the judge's replies have no scores, so the run uses `scores: \(used)`, with which it "

@@ -9,7 +9,7 @@ public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
   case preference
   /// Scores parsed from the judge's generated text, as in the paper; the text may contain none.
   case written
-  /// No judge: the student's answer is compared with the teacher's by its words.
+  /// No judge: the student's answer is only compared with the teacher's: see `ReferenceAnswer`.
   case agreement
 }
 

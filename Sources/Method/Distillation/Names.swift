@@ -32,6 +32,12 @@ extension RunPhase {
     RunPhase("evaluating", iteration: iteration)
   }
 
+  /// The judge compares the validation answers that only a reader can compare, after the last
+  /// iteration. In iteration 0, it is only tested.
+  public static func judging(_ iteration: Int) -> RunPhase {
+    RunPhase("judging", iteration: iteration)
+  }
+
   /// The student answers candidates, to choose those that the teacher answers next.
   public static func selecting(_ iteration: Int) -> RunPhase {
     RunPhase("selecting", iteration: iteration)
@@ -59,6 +65,14 @@ extension JobArray {
   public static let validationInstructions = JobArray("validation instructions", role: .augmentor)
   /// Indexed by `JudgeTrial.Question.index`.
   public static let judgeTrial = JobArray("judge trial", role: .judge)
+  /// The same, with answers to validation questions.
+  public static let validationJudgeTrial = JobArray("judge trial on validation", role: .judge)
+
+  /// The judgments for the verdict after an iteration.
+  public static func validationJudgments(iteration: Int, order: PresentationOrder) -> JobArray {
+    let first = order == .teacherFirst ? "teacher" : "student"
+    return JobArray("validation judgments \(iteration), \(first) first", role: .judge)
+  }
 
   public static func studentAnswers(iteration: Int) -> JobArray {
     JobArray("student answers \(iteration)", role: .student, unit: .instruction)

@@ -38,7 +38,7 @@ public struct RequestBuilder: Sendable {
     role.sampling = roles.augmentor.sampling
     let prompt = prompts.firstInstruction(about: item.image, turn: item.turn, in: role.template)
     let seed = seeds.firstInstruction(about: item.image, turn: item.turn)
-    return request(to: models.teacher, as: role, prompt, seed: seed)
+    return request(to: models.teacher, as: role, prompt, form: role.instructionForm, seed: seed)
   }
 
   /// `T(V_k, X_k)`, which is the same request in every iteration.
@@ -95,7 +95,7 @@ public struct RequestBuilder: Sendable {
     role.sampling.maxTokens *= asked.sources.count
     let prompt = prompts.newInstructions(asked, in: role.template)
     let seed = seeds.newInstructions(asked.index, iteration: iteration)
-    return request(to: models.augmentor, as: role, prompt, seed: seed)
+    return request(to: models.augmentor, as: role, prompt, form: role.instructionForm, seed: seed)
   }
 
   /// Asks a question of an evaluation set as it is worded there.
@@ -137,7 +137,7 @@ public struct RequestBuilder: Sendable {
   }
 
   private func isSampled(_ form: ReplyForm, _ role: RoleSettings) -> Bool {
-    form == .text && role.sampling.temperature > 0
+    (form == .text || form == .instructions) && role.sampling.temperature > 0
   }
 
   private func request(
@@ -145,11 +145,15 @@ public struct RequestBuilder: Sendable {
   ) -> GenerationRequest {
     let sampling = Sampling(
       temperature: role.sampling.temperature, topP: role.sampling.topP,
-      maxTokens: role.sampling.maxTokens, seed: isSampled(form, role) ? seed : 0,
-      stops: role.template.stops)
+      maxTokens: max(role.sampling.maxTokens, role.reasoningTokens),
+      seed: isSampled(form, role) ? seed : 0, stops: role.template.stops)
     return GenerationRequest(
       model: model, prompt: prompt, sampling: sampling, precision: role.precision, form: form)
   }
+}
+
+extension RoleSettings {
+  fileprivate var instructionForm: ReplyForm { usesStructuredOutput ? .instructions : .text }
 }
 
 /// An instruction with the two answers that the judge compares.

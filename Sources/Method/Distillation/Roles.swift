@@ -30,6 +30,10 @@ public struct RoleSettings: Hashable, Codable, Sendable {
   public var precision: Precision
   /// The seed follows from `Method.seed` and the job.
   public var sampling: RoleSampling
+  /// The least token limit of a request, which leaves a model room to reason before a short reply.
+  public var reasoningTokens = 0
+  /// Whether new instructions are requested with a JSON schema: see `ReplyForm.instructions`.
+  public var usesStructuredOutput = false
 
   public init(_ template: ChatTemplate, _ precision: Precision = .f32, sampling: RoleSampling) {
     self.template = template

@@ -1,5 +1,6 @@
 public import ComdDatasets
 import ComdDistillation
+import ComdDomain
 
 /// The grade of a reply.
 public enum Grade: Hashable, Sendable {
@@ -7,6 +8,8 @@ public enum Grade: Hashable, Sendable {
   case credit(Double)
   /// The reply has no answer in the requested format: it is incorrect, and counted separately.
   case unreadable
+  /// Only a reader could grade the reply: it gets no credit, and is counted separately.
+  case undecided
 
   /// - Parameter answer: as extracted from a reply; nil if there is none.
   init<Answer: Equatable>(_ answer: Answer?, expected: Answer) {
@@ -16,9 +19,16 @@ public enum Grade: Hashable, Sendable {
 
 /// Grades a reply. Letters, yes and no are read as a person would read them; `Tally` tries
 /// VLMEvalKit's rules first.
-public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade {
+///
+/// - Parameter question: decides what the answer in a sentence is: see `ReferenceAnswer`.
+public func grade(_ reply: String, for expected: ExpectedAnswer, question: String = "") -> Grade {
   switch expected {
-  case .exact(let text): .credit(isSame(reply, text) ? 1 : 0)
+  case .exact(let text):
+    switch ReferenceAnswer(text, to: question).match(withoutReasoning(reply) ?? "") {
+    case .same: .credit(1)
+    case .different: .credit(0)
+    case .undecided: .undecided
+    }
   case .choice(let letter, let choices):
     Grade(chosenLetter(in: answerText(of: reply), choices: choices), expected: letter)
   case .yesNo(let isYes): Grade(saysYes(answerText(of: reply)), expected: isYes)

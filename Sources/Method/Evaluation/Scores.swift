@@ -23,19 +23,3 @@ public func score(
       CategoryScore(name: name, items: part.items, correct: whole(part))
     })
 }
-
-/// The 95 % confidence interval of a proportion, 0…1; nil without items.
-///
-/// - Source: Wilson 1927; also valid for few items and near 0 and 1.
-public func confidenceInterval(correct: Double, of items: Int) -> ClosedRange<Double>? {
-  guard items > 0 else { return nil }
-  let n = Double(items)
-  let z = 1.959964
-  let share = correct / n
-  let centre = (share + z * z / (2 * n)) / (1 + z * z / n)
-  let half = z / (1 + z * z / n) * (share * (1 - share) / n + z * z / (4 * n * n)).squareRoot()
-  // Rounding errors would put the ends slightly inside 0 and 1.
-  let low = correct == 0 ? 0 : centre - half
-  let high = correct == Double(items) ? 1 : centre + half
-  return low...high
-}

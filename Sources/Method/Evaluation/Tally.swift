@@ -26,21 +26,30 @@ public struct Tally: Sendable {
   public private(set) var rows = Part()
   /// Indices of the items whose replies could not be parsed.
   public private(set) var unreadable: [Int] = []
+  /// The number of replies that only a reader could grade. They count as incorrect.
+  public private(set) var undecided = 0
   /// The number of replies in which only `grade` found an answer.
   public private(set) var recovered = 0
   /// The credit of each item; nil for a rotation.
   public private(set) var credits: [Double?] = []
+  /// `Estimate.Observation.group` of each item.
+  private let groups: [Int?]
+  private let weights: [Int]
 
   /// - Parameter replies: one per item; a missing reply (nil) counts as incorrect.
   public init(_ replies: [String?], to items: [EvaluationItem]) {
     precondition(replies.count == items.count, "\(items.count) replies expected, \(replies.count)")
+    groups = ComdEvaluation.groups(ofImages: items.map(\.images))
+    weights = items.map(\.weight)
     var strict: [Double] = []
     for (place, (item, reply)) in zip(items, replies).enumerated() {
       let matched = matchedGrade(reply ?? "", item.expected)
       let found =
-        matched.flatMap { $0 == .unreadable ? nil : $0 } ?? grade(reply ?? "", for: item.expected)
+        matched.flatMap { $0 == .unreadable ? nil : $0 }
+        ?? grade(reply ?? "", for: item.expected, question: item.question)
       let credit = if reply != nil, case .credit(let value) = found { value } else { 0.0 }
       if found == .unreadable { unreadable.append(place) }
+      if found == .undecided { undecided += 1 }
       let isRecovered = matched == .unreadable && found != .unreadable
       recovered += isRecovered ? 1 : 0
       credits.append(credit)
@@ -65,6 +74,28 @@ public struct Tally: Sendable {
       for name in Set(item.categories) { categories[name, default: Part()].add(credit) }
     }
   }
+
+  /// The accuracy with its 95 % interval, in which the questions about one image are related; nil
+  /// without questions.
+  public var accuracy: Estimate? {
+    let observations = observations(credits)
+    return observations.isEmpty ? nil : Estimate(ofCredits: observations)
+  }
+
+  /// The accuracy minus that of other replies to the same questions; nil without questions.
+  public func gain(over other: Tally) -> Estimate? {
+    let changes = zip(credits, other.credits).map { own, base in
+      own.flatMap { own in base.map { own - $0 } }
+    }
+    let observations = observations(changes)
+    return observations.isEmpty ? nil : Estimate(ofChanges: observations)
+  }
+
+  private func observations(_ values: [Double?]) -> [Estimate.Observation] {
+    values.enumerated().compactMap { item, value in
+      value.map { Estimate.Observation($0, group: groups[item], weight: Double(weights[item])) }
+    }
+  }
 }
 
 /// The grade by VLMEvalKit's rules; nil unless a letter, yes or no is expected.
@@ -84,7 +115,7 @@ public func metricName(of items: [EvaluationItem]) -> String {
     switch item.expected {
     case .choice: isCircular ? "circular accuracy" : "accuracy"
     case .yesNo: "accuracy"
-    case .exact: "normalized match"
+    case .exact: "agreement"
     case .answers(_, let metric): metric.rawValue
     case .like: "ROUGE-L"
     }

@@ -1,4 +1,5 @@
 public import ComdDomain
+import ComdEvaluation
 import Foundation
 
 /// A sign that the validation set flatters the student: it agrees clearly more often on images that
@@ -46,7 +47,6 @@ public struct AgreementGap: Codable, Equatable, Sendable {
   ///   `DrawnSplit.findNeighbored()`.
   public init?(_ task: ImageTask, _ answers: [EvaluatedImage], neighbored: Set<Digest>) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = task.knowingWords(of: rows.compactMap(\.teacher))
     func agreement(hasNeighbor: Bool) -> Verdict.Proportion {
       let own = rows.filter { neighbored.contains($0.image.digest) == hasNeighbor }
       return Verdict.Proportion(of: own) { task.agree($0.student?.text, $0.teacher) }

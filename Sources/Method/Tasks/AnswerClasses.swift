@@ -1,3 +1,4 @@
+import ComdEvaluation
 import ComdJSON
 
 /// The classes that a task's answers belong to: a choice, the value of each field, and each tag.
@@ -65,7 +66,11 @@ struct AnswerClasses {
     var both: [String: Int] = [:]
     for (pair, images) in occurrences(of: pairs) {
       let wanted = classes(of: pair.expected)
-      let found = task.agree(pair.expected, pair.given) ? wanted : classes(of: pair.given)
+      // An answer that only a reader could compare does not count against the student.
+      let mayAgree = pair.given.map {
+        task.agree(pair.expected, $0) || task.isUndecided($0, pair.expected)
+      }
+      let found = mayAgree == true ? wanted : classes(of: pair.given)
       for name in wanted { expected[name, default: 0] += images }
       for name in found { given[name, default: 0] += images }
       for name in wanted.intersection(found) { both[name, default: 0] += images }

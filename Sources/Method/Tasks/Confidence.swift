@@ -1,3 +1,4 @@
+import ComdEvaluation
 import ComdModelTypes
 
 /// How a student's confidence relates to its agreement with the teacher, on the validation set.

@@ -1,5 +1,6 @@
 import ComdDistillation
 public import ComdDomain
+import ComdEvaluation
 
 /// All answers about one validation image, each nil if there is no valid one.
 public struct EvaluatedImage: Hashable, Sendable {
@@ -11,6 +12,18 @@ public struct EvaluatedImage: Hashable, Sendable {
   public var student: TaskAnswer?
 
   var label: String? { image.label?.isHuman == true ? image.label?.text : nil }
+}
+
+/// How many independent images are as informative as these, if those of a group are all alike; nil
+/// if no two share a group. It holds for any subset of them, such as the most confident ones.
+func effectiveCount(ofGroups groups: [Int?]) -> Double? {
+  effectiveCount(of: groups.map { Estimate.Observation(0, group: $0) })
+}
+
+/// Their `effectiveSize`; nil if no two share a group.
+func effectiveCount(of observations: [Estimate.Observation]) -> Double? {
+  let groups = observations.compactMap(\.group)
+  return Set(groups).count == groups.count ? nil : effectiveSize(of: observations)
 }
 
 extension ImageTask {
@@ -30,9 +43,8 @@ extension ImageTask {
     -> ConfidenceRecord
   {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = knowingWords(of: rows.compactMap(\.teacher))
     func confidences(_ agrees: Bool) -> [Double] {
-      rows.filter { task.agree($0.student?.text, $0.teacher) == agrees }
+      rows.filter { agree($0.student?.text, $0.teacher) == agrees }
         .map { $0.student?.confidence ?? 0 }.sorted()
     }
     return ConfidenceRecord(
@@ -43,8 +55,7 @@ extension ImageTask {
   /// Whether the student agrees with the teacher, for each image of `confidenceRecord`.
   public func agreements(_ answers: [EvaluatedImage]) -> [Bool] {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = knowingWords(of: rows.compactMap(\.teacher))
-    return rows.map { task.agree($0.student?.text, $0.teacher) }
+    return rows.map { agree($0.student?.text, $0.teacher) }
   }
 
   /// Decides whether the teacher's choices are corrected by its prior.

@@ -1,6 +1,7 @@
 public import ComdChatTemplates
 public import ComdDistillation
 public import ComdDomain
+import ComdEvaluation
 import Foundation
 public import ComdJSON
 public import ComdSchemas
@@ -18,8 +19,6 @@ public struct ImageTask: Hashable, Sendable {
   public var answer: AnswerType
   /// The token limit of an answer.
   public var maxTokens: Int
-  /// The words that are no evidence that two texts agree. `knowingWords(of:)` finds them.
-  public var frequentWords: Set<String> = []
 
   public static let defaultMaxTokens = 256
 
@@ -193,9 +192,28 @@ extension ImageTask {
 
 extension ImageTask {
   /// Whether two answers agree; JSON documents do if all their fields agree. Choices and the values
-  /// of enums have to be equal, at any depth. Only free text may differ a little.
+  /// of enums have to be equal, at any depth. Free text is compared by `ReferenceAnswer`, and does
+  /// not agree if only a reader could tell, because a task has no judge.
   public func agree(_ a: String, _ b: String) -> Bool {
     choices == nil ? agree(value(of: a), value(of: b), at: root) : a == b
+  }
+
+  /// Whether two answers do not `agree`, although a reader might find that they do.
+  func isUndecided(_ a: String, _ b: String) -> Bool {
+    choices == nil && !agree(a, b)
+      && agree(value(of: a), value(of: b), at: root, acceptsUndecided: true)
+  }
+
+  /// For each top-level field of a JSON reference, whether an answer agrees in it.
+  public func agreementByField(_ answer: String, _ reference: String) -> [(String, Bool)] {
+    guard case .object(let members) = value(of: reference) else { return [] }
+    let document = value(of: answer)
+    return members.map { member in
+      let own = document.member(member.name)
+      return (
+        member.name, own.map { agree($0, member.value, at: root.member(member.name)) } == true
+      )
+    }
   }
 
   /// The paths of the schema's properties that are not objects themselves; empty without any.
@@ -224,11 +242,20 @@ extension ImageTask {
     field.reduce(value(of: text)) { $0.member($1) ?? .null }
   }
 
-  func agree(_ a: JSONValue, _ b: JSONValue, at place: SchemaPlace) -> Bool {
+  func agree(_ a: JSONValue, _ b: JSONValue, at place: SchemaPlace, acceptsUndecided: Bool = false)
+    -> Bool
+  {
+    func agree(_ a: JSONValue, _ b: JSONValue, at place: SchemaPlace) -> Bool {
+      self.agree(a, b, at: place, acceptsUndecided: acceptsUndecided)
+    }
     switch (a, b) {
     case (.string(let text), .string(let other)):
       if text.utf8.elementsEqual(other.utf8) { return true }
-      return !place.hasLiteral(a) && !place.hasLiteral(b) && textsAgree(text, other)
+      if place.hasLiteral(a) || place.hasLiteral(b) { return false }
+      let reference =
+        schema == nil ? ReferenceAnswer(other, to: prompt) : ReferenceAnswer(field: other)
+      let match = reference.match(text)
+      return match == .same || match == .undecided && acceptsUndecided
     case (.object(let members), .object(let others)):
       return members.count == others.count
         && members.allSatisfy { member in

@@ -36,8 +36,6 @@ public struct TaskCard: Hashable, Codable, Sendable {
   /// The brightness, color and sharpness of the images that the student was trained and validated
   /// on.
   public var appearance: Appearance?
-  /// The task's frequent words, with which the fallback's audit compares texts as the verdict did.
-  private var frequentWords: [String]?
   /// The stored form of `pixelMapping`. The key is absent for the standard mapping.
   private var ownPixelMapping: PixelMapping?
 
@@ -55,7 +53,6 @@ public struct TaskCard: Hashable, Codable, Sendable {
     case prompt, choices, schema, precision, validation, features, appearance
     case teacherResolution = "teacher_resolution"
     case ownPixelMapping = "pixel_mapping"
-    case frequentWords = "frequent_words"
     case formatVersion = "format_version"
     case maxNewTokens = "max_new_tokens"
     case teacherCalibration = "teacher_calibration"
@@ -71,7 +68,6 @@ public struct TaskCard: Hashable, Codable, Sendable {
     self.precision = precision
     self.teacherCalibration = teacherCalibration
     self.validation = validation
-    frequentWords = task.frequentWords.isEmpty ? nil : task.frequentWords.sorted()
   }
 
   /// Reads the card and the task in a model's folder; nil if it has none.
@@ -114,8 +110,6 @@ public struct TaskCard: Hashable, Codable, Sendable {
       throw Invalid(description: "its prompt has more than \(Self.promptBytesMax) bytes")
     }
     let answer = try ImageTask.AnswerType(choices: choices, schema: schema)
-    var task = ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
-    task.frequentWords = Set(frequentWords ?? [])
-    return task
+    return ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
   }
 }

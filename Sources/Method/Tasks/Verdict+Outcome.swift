@@ -1,3 +1,4 @@
+import ComdEvaluation
 import Foundation
 
 // From the measurements of a verdict to its outcome. `VerdictSimulationTests` checks how often that
@@ -46,7 +47,10 @@ extension Verdict {
     let lowestAgreement = worstCase.interval(scaledBy: scale).lowerBound
     guard restsOnLabels, let accuracy else {
       let bar = max(agreementMin, agreement.majority.value)
-      let highestAgreement = agreement.student.interval(scaledBy: scale).upperBound
+      // It may be right wherever only a reader could tell.
+      var bestCase = agreement.student
+      bestCase.count += undecidedImages ?? 0
+      let highestAgreement = bestCase.interval(scaledBy: scale).upperBound
       return Lead(
         estimate: agreement.student.value - bar, low: lowestAgreement - bar,
         high: highestAgreement - bar)
@@ -70,7 +74,8 @@ extension Verdict {
   mutating func decide(doubts: [String], isWeakWithFallback: Bool) {
     reservations = doubts + weakClassReservations
     var beatsConstant = beatsMajority
-    var mayBeatConstant = agreement.student.value > agreement.majority.value
+    var mayBeatConstant =
+      agreement.student.value > agreement.majority.value || undecidedImages != nil
     var sampleSize = agreement.student.total
     if restsOnLabels, let accuracy {
       // A student that has learned the corrections of a poor teacher rarely agrees with it.
@@ -138,6 +143,12 @@ extension Verdict {
     var sentences = (gaps ?? []).filter { !$0.undermines(target: agreementMin) }.map(\.sentence)
     sentences += WeakClass.sentence("\(knowledge), which no training image has:", names)
     sentences += secondOpinion?.sentences ?? []
+    if let undecidedImages {
+      sentences.append(
+        "\(undecidedImages) of the student's \(agreement.student.total) answers were not measured: "
+          + "they differ from the teacher's in wording, and only a reader could compare them. They "
+          + "count as disagreements. To compare them yourself, use `comd review`.")
+    }
     if let corrections {
       sentences.append(
         corrections.sentence + " The student is trained on the corrected answers, and is compared "

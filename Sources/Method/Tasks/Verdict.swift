@@ -1,5 +1,6 @@
 import ComdDistillation
 public import ComdDomain
+import ComdEvaluation
 import Foundation
 import ComdJSON
 
@@ -31,12 +32,12 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var interval: ClosedRange<Double> { interval(scaledBy: 1) }
 
     var size: Double { max(0, min(effective ?? .infinity, Double(total))) }
-    var tail: Double { 0.025 / Double(max(1, students ?? 1)) }
+    var tail: Double { Estimate.standardTail / Double(max(1, students ?? 1)) }
 
     /// The interval of the same proportion in a sample that is `scale` times as large.
     func interval(scaledBy scale: Double) -> ClosedRange<Double> {
       guard (0...1).contains(value) else { return 0...1 }
-      return exactInterval(value * size * scale, of: size * scale, tail: tail)
+      return Estimate(fraction: value, of: size * scale, tail: tail).interval
     }
   }
 
@@ -193,6 +194,9 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var examples: [Example]?
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
+  /// Validation images on which only a reader could tell whether the answers agree. They count as
+  /// disagreements, but never against the student. Absent if there is none.
+  public var undecidedImages: Int?
   /// The teacher's answers that calibration has corrected, among those about the training images
   /// and the evaluated images; absent if there is none.
   public var corrections: Corrections?
@@ -225,7 +229,6 @@ extension Verdict {
     target: Double = defaultTarget
   ) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = task.knowingWords(of: rows.compactMap(\.teacher))
     func agreement(_ name: String, _ rows: [EvaluatedImage], at field: [String] = []) -> Agreement {
       let majority = mostFrequent(training, by: { task.value(of: $0, at: field) })
       func share(_ answer: (EvaluatedImage) -> String?) -> Proportion {
@@ -249,6 +252,10 @@ extension Verdict {
       disagreements: Array(different.prefix(Self.disagreementsMax)), trainingImages: training.count)
     let unmeasured = answers.count(where: \.isValidation) - rows.count
     unmeasuredImages = unmeasured > 0 ? unmeasured : nil
+    let undecided = rows.count { row in
+      row.student.map { task.isUndecided($0.text, row.teacher ?? "") } ?? false
+    }
+    undecidedImages = undecided > 0 ? undecided : nil
     let names = task.choices?.names ?? []
     for name in names {
       let own = rows.filter { $0.teacher == name }
@@ -291,9 +298,10 @@ private func nilIfEmpty<Element>(_ elements: [Element]) -> [Element]? {
 
 extension Verdict.Proportion {
   init(of rows: [EvaluatedImage], where holds: (EvaluatedImage) -> Bool) {
+    let credits = rows.map { Estimate.Observation(holds($0) ? 1 : 0, group: $0.image.group) }
     self.init(
-      count: rows.count(where: holds), total: rows.count,
-      effective: effectiveCount(ofGroups: rows.map(\.image.group)))
+      count: credits.count { $0.value == 1 }, total: rows.count,
+      effective: effectiveCount(of: credits))
   }
 }
 
@@ -339,6 +347,12 @@ extension Verdict.Accuracy {
       wins: labeled.count { studentIsRight($0) && !teacherIsRight($0) },
       majority: Verdict.Proportion(of: labeled) { task.agree(majority, $0.label) },
       isRepresentative: agreesAsOften && !areCorrections(teacher, unlabeled: others.count))
+    // `difference` uses the student's size, which therefore has to hold for the difference too.
+    let changes = labeled.map { row in
+      let change = (studentIsRight(row) ? 1.0 : 0) - (teacherIsRight(row) ? 1 : 0)
+      return Estimate.Observation(change, group: row.image.group)
+    }
+    student.effective = [student.effective, effectiveCount(of: changes)].compactMap(\.self).min()
     guard task.choices == nil else { return }
     parts = (task.fields.isEmpty ? [[]] : task.fields).map { field in
       func accuracy(of answer: (EvaluatedImage) -> String?) -> Verdict.Proportion {

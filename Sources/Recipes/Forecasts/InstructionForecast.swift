@@ -30,7 +30,8 @@ extension InstructionData {
       return (encoding + answering + training) / Double(perImage)
     }
 
-    // The student answers each question with and without its image.
+    // The student answers each question with and without its image, and once it is fine-tuned,
+    // also with another one.
     var phases = [
       PhaseForecast(.augmenting(0), requests: plan.firstPoolRequests - added),
       PhaseForecast(.pretraining, coreSeconds: settings.hasPretraining ? nil : 0),
@@ -50,7 +51,7 @@ extension InstructionData {
       phases += [
         PhaseForecast(.answering(iteration), requests: new),
         PhaseForecast(.fineTuning(iteration), coreSeconds: seconds(new: new, trained: trained)),
-        PhaseForecast(.evaluating(iteration), coreSeconds: seconds(answered: 2 * questions)),
+        PhaseForecast(.evaluating(iteration), coreSeconds: seconds(answered: 3 * questions)),
       ]
       guard augments else { continue }
       let assessed = method.assessedCount(in: iteration, cache: total)

@@ -26,6 +26,9 @@ extension Fact {
   /// How many retractions there had been when the first instructions were saved.
   static let retractionsAtBootstrap = "retractions_at_bootstrap"
 
+  /// The name of the limit that has cost the run training answers or iterations.
+  static let reachedLimit = "reached_limit"
+
   /// The report's counts of the instructions that the teacher generated.
   static let firstInstructions = "first_instructions"
   /// The number of pretraining samples.

@@ -11,7 +11,17 @@ package import ComdStore
 // A run pins its inputs by storing a digest of each. It refuses to resume if one has changed,
 // because answers to old and new instructions would otherwise be mixed.
 
+extension RunStore {
+  /// Whether `max_new_tokens` may still change, which it may until the first fine-tuning. A run
+  /// stops before that if reasoning uses up the tokens.
+  package func allowsNewTokenLimits() throws -> Bool {
+    try phase() != .finished && trainings().allSatisfy { $0.plan.training == .pretraining }
+  }
+}
+
 extension Preparation {
+  private static let tokenLimitsSection = "max_new_tokens"
+
   /// Pins the settings that results depend on, and the contents of the input files.
   ///
   /// - Throws: `PreparationError.otherInputs` if the run was started with different inputs.
@@ -29,6 +39,9 @@ extension Preparation {
       // The lists of skipped records refer to the old inputs.
       try? FileManager.default.removeItem(atPath: folder.skipped)
     }
+
+    let tokenLimits = current.filter { $0.section == Self.tokenLimitsSection }
+    if tokenLimits.contains(where: { $0.differs(from: pinned) }) { try store.markJobsOutdated() }
 
     for input in current { pinned[input.key] = input.digest }
     try store.setValue(Fact.pinned, pinned)
@@ -54,10 +67,11 @@ extension Preparation {
   }
 
   /// The sections of the settings on which nothing depends yet, although the run may have started.
-  /// While the teacher writes the first instructions, these may still be corrected.
+  /// While the teacher writes the first instructions, most may still be corrected.
   private func unusedSections() throws -> Set<String> {
-    guard try store.phase() == .bootstrapping, try !store.hasFixedInputs() else { return [] }
-    return ["data", "evaluate", "pretrain", "finetune"]
+    let limits: Set = try store.allowsNewTokenLimits() ? [Self.tokenLimitsSection] : []
+    guard try store.phase() == .bootstrapping, try !store.hasFixedInputs() else { return limits }
+    return limits.union(["data", "evaluate", "pretrain", "finetune"])
   }
 
   /// Names changed settings together by their sections, and then each changed file.

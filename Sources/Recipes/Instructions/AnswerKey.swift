@@ -14,7 +14,7 @@ struct AnswerKey {
     var byID: [String: String] = [:]
     for instruction in pool {
       guard let reference = instruction.reference, reference.count <= 80,
-        expectedAnswer(reference, to: instruction.text) != nil
+        ReferenceAnswer(reference, to: instruction.text).isShort
       else { continue }
       byID["\(instruction.id.number)"] = reference
     }
@@ -41,12 +41,11 @@ struct AnswerKey {
     }
     var check = JudgeCheck()
     for judged in try store.judged(iteration: iteration) {
-      guard let answer = answers["\(judged.instruction.number)"],
-        let expected = expectedAnswer(answer, to: judged.question)
-      else { continue }
-      let isRight = [judged.teacher, judged.student].map {
-        grade($0, for: expected) == .credit(1)
-      }
+      guard let answer = answers["\(judged.instruction.number)"] else { continue }
+      let reference = ReferenceAnswer(answer, to: judged.question)
+      let matches = [judged.teacher, judged.student].map(reference.match)
+      if matches.contains(.undecided) { continue }
+      let isRight = matches.map { $0 == .same }
       if isRight[0] == isRight[1] { continue }
       // `JudgeCheck` expects the correct answer's scores as the teacher's.
       func placed(_ scores: ScorePair) -> ScorePair {

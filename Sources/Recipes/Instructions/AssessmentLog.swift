@@ -14,6 +14,9 @@ struct AssessmentLog {
   private let iteration: Int
   private let recordedBefore: Set<InstructionID>
   private var unwritten: [Record] = []
+  /// The instructions without a reply of the judge. They are recorded only when the phase ends, so
+  /// that a resumed run asks about them again.
+  private var failed: [Record] = []
   private var flushedAt = ContinuousClock.now
   private(set) var judged = 0
   private var difficult = 0
@@ -31,7 +34,9 @@ struct AssessmentLog {
   func contains(_ id: InstructionID) -> Bool { recordedBefore.contains(id) }
 
   mutating func add(_ assessment: Assessment, of id: InstructionID) throws {
-    unwritten.append(.assessment(of: id, iteration: iteration, assessment))
+    let record = Record.assessment(of: id, iteration: iteration, assessment)
+    if assessment == .unjudged(lastText: "") { return failed.append(record) }
+    unwritten.append(record)
     count(assessment)
     if .now - flushedAt >= Self.flushEvery { try flush() }
   }
@@ -42,6 +47,9 @@ struct AssessmentLog {
     flushedAt = .now
     showCounts()
   }
+
+  /// Records the instructions without a reply. The phase must not fail afterwards.
+  func finish() throws { try run.record(failed) }
 
   private mutating func count(_ assessment: Assessment) {
     guard case .judged(_, _, _, let isDifficult) = assessment else { return }

@@ -73,7 +73,7 @@ struct Augmentor {
     try run.record(
       records(of: decisions, iteration: iteration)
         + [.instructions(Array(next.tuning), iteration: iteration + 1)])
-    await warn(unusable: decisions.count - next.tuning.count, of: decisions.count)
+    try await warn(about: decisions, to: requests, in: .newInstructions(iteration: iteration))
     if let limit, method.iterations == 1 {
       await report(unused: limit - requests.count - next.tuning.count, of: limit)
     }
@@ -86,7 +86,7 @@ struct Augmentor {
     var scratch = pools
     let decisions = admit(
       Array(replies.joined()), to: &scratch, iteration: 0, method: method, prompts: prompts)
-    await warn(unusable: decisions.count - scratch.tuning.count, of: decisions.count)
+    try await warn(about: decisions, to: requests, in: .validationInstructions)
     return scratch.tuning.map(EvaluationQuestion.init)
   }
 
@@ -104,8 +104,10 @@ struct Augmentor {
       of: proposals, in: pools, iteration: iteration, method: method, prompts: prompts)
     if Pilot.passes(usable: proposals.count - rejected.count) { return true }
     try run.record(records(of: rejected, iteration: iteration))
+    let stored = try run.store.results(of: .newInstructions(iteration: iteration))
     await warn(
-      unusable: rejected.count, of: proposals.count, ", so it gets no more requests in this phase")
+      unusable: rejected.count, of: proposals.count, ", so it gets no more requests in this phase",
+      replies: pilot.compactMap { stored[$0.index] })
     return false
   }
 
@@ -139,18 +141,43 @@ struct Augmentor {
           + "instructions: more images, or more --iterations, would use them"))
   }
 
-  private func warn(unusable: Int, of proposals: Int, _ consequence: String = "") async {
+  /// - Parameter decisions: one for each source of the requests, in their order.
+  private func warn(
+    about decisions: [Decision], to requests: [AugmentorRequest], in array: JobArray
+  )
+    async throws
+  {
+    let indices = requests.flatMap { request in request.sources.map { _ in request.index } }
+    let rejected = zip(indices, decisions).compactMap { index, decision -> Int? in
+      if case .rejected = decision.outcome { index } else { nil }
+    }
+    if rejected.isEmpty { return }
+    let stored = try run.store.results(of: array)
+    await warn(
+      unusable: rejected.count, of: decisions.count, replies: rejected.compactMap { stored[$0] })
+  }
+
+  /// - Parameter replies: those with unusable instructions, of which the first is shown.
+  private func warn(
+    unusable: Int, of proposals: Int, _ consequence: String = "", replies: [GenerationResult]
+  ) async {
     guard unusable >= 10, 2 * unusable > proposals else { return }
     var remedies = ["a stronger `models.augmentor`"]
-    if method.duplicates == .rougeL {
+    if 2 * replies.count(where: \.stop.isTruncated) > replies.count {
+      remedies.insert("a higher --max-new-tokens for these truncated replies", at: 0)
+    } else if method.duplicates == .rougeL {
       remedies.insert("`method.duplicates: content-words` for short questions", at: 0)
     } else if inputs.settings.preset == .standard {
       remedies.insert("`--preset small-teacher` for a very small model", at: 0)
     }
+    let example = replies.first.map {
+      " One reply was \(String($0.text.prefix(300)).debugDescription)."
+    }
     await run.show(
       .warning(
         "\(unusable) of the augmentor's \(proposals) instructions are missing, malformed or "
-          + "near-duplicates\(consequence). Try \(remedies.joined(separator: ", ")), or your "
-          + "own augmentor.txt in the `prompts` folder"))
+          + "near-duplicates\(consequence).\(example ?? "") In a new run, try "
+          + "\(remedies.joined(separator: ", ")), or your own augmentor.txt in the `prompts` folder"
+      ))
   }
 }

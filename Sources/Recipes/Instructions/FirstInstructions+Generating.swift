@@ -100,7 +100,7 @@ struct UnusableInstructions: Error, CustomStringConvertible {
     description =
       problem + (example.map { " (the first: \($0))" } ?? "")
       + ". Start a new run with another teacher, `--preset small-teacher`, "
-      + "a larger `max_new_tokens.instruction` or your "
+      + "a higher --max-new-tokens or your "
       + "own \(PromptRole.bootstrap.fileName) in the `prompts` folder, or write the file "
       + "`data.instructions` yourself and rerun the command to resume"
   }

@@ -5,6 +5,7 @@ import ComdDomain
 import ComdEvaluation
 import ComdSettings
 import ComdStore
+import ComdTasks
 
 /// The user's instructions, divided into the first pool, the validation set and the candidates.
 struct InstructionData {
@@ -26,27 +27,51 @@ struct InstructionData {
 
   var allowance: RequestAllowance { RequestAllowance(inputs: inputs, plan: plan.requests) }
 
-  /// Nil if the run has no validation questions. See `TeacherAnswer.agreement` for their scores.
-  func validationSet() throws -> ValidationSet? {
+  /// Nil if the run has no validation questions.
+  ///
+  /// An iteration's score counts only the questions with a short answer, which need no judge. The
+  /// verdict counts all.
+  func validationSet(_ run: RunContext) async throws -> ValidationSet? {
+    let asked = try plan.validationQuestions(in: inputs.store)
+    if asked.isEmpty { return nil }
+    let control = try await run.once(RunStore.controlImages) {
+      inputs.preparation.controlImages(for: Set(asked.flatMap(\.images)))
+    }
+    let replacements = control.replacements
+    let sampling = RoleSampling(temperature: 0, maxTokens: inputs.settings.maxTokens.answer)
     let questions = EvaluationQuestions(
-      name: RunReport.validationSet, items: try plan.validationQuestions(in: inputs.store),
-      sampling: RoleSampling(temperature: 0, maxTokens: inputs.settings.maxTokens.answer))
-    if questions.items.isEmpty { return nil }
+      name: RunReport.validationSet, items: asked, sampling: sampling)
+    var swapped = questions
+    swapped.items = asked.map { $0.replacingImages(by: replacements) }
     return ValidationSet(
-      count: questions.items.count, studentSubjects: [.student, .studentBlind],
+      count: asked.count, groups: control.groups(ofImages: asked.map(\.images)),
+      studentSubjects: [.student, .studentBlind] + (replacements.isEmpty ? [] : [.studentControl]),
       request: { [inputs] item, subject, model, iteration in
         inputs.requests.evaluation(
-          item: item, of: questions, at: inputs.validationIndex, by: subject, model: model,
-          iteration: iteration)
+          item: item, of: subject == .studentControl ? swapped : questions,
+          at: inputs.validationIndex, by: subject, model: model, iteration: iteration)
       },
-      score: { replies, _, _, teacher in
-        var credits: [Int: Double] = [:]
-        for (item, question) in questions.items.enumerated() {
-          let reference = TeacherAnswer(teacher[item], to: question.text)
-          credits[item] = reference?.agreement(of: replies[item].answer)
+      score: { replies, subject, _, teacher in
+        var score = ValidationCredits([:])
+        for (item, question) in asked.enumerated() {
+          guard let reference = ReferenceAnswer(teacher[item], to: question.text), reference.isShort
+          else { continue }
+          score.credits[item] = reference.match(replies[item].answer) == .same ? 1 : 0
         }
-        return ValidationCredits(credits)
+        if subject == .teacher { score.warning = Self.warning(aboutRefusalsIn: teacher) }
+        return score
       })
+  }
+
+  /// Nil unless the teacher has refused at least a tenth of these questions.
+  private static func warning(aboutRefusalsIn replies: ValidationSet.Replies) -> String? {
+    let refusals = replies.keys.sorted().map { replies[$0].answer }.filter(isRefusal)
+    guard let first = refusals.first, 10 * refusals.count >= replies.count else { return nil }
+    return """
+      the teacher has refused \(refusals.count) of the \(replies.count) validation questions, for \
+      example with \(String(first.prefix(100)).debugDescription). Refusals are neither trained on \
+      nor measured. Check that the teacher takes images, and may answer such questions
+      """
   }
 
   /// Selects the next iteration's instructions from the candidates: see `SelectionRule`.
@@ -58,11 +83,12 @@ struct InstructionData {
     guard let requests = plan.requests, !requests.candidates.isEmpty else { return [] }
     try await run.phase(.selecting(iteration)) {
       let used = Set(pools.cache.map(InstructionDraft.init))
+      let count = min(requests.perIteration, try allowance.unplanned(after: iteration, pools) ?? 0)
       let candidates = method.candidates(
-        among: requests.candidates.filter { !used.contains($0) }, toSelect: requests.perIteration,
+        among: requests.candidates.filter { !used.contains($0) }, toSelect: count,
         iteration: iteration)
       let selected = try await run.select(
-        requests.perIteration, from: candidates, by: method, iteration: iteration,
+        count, from: candidates, by: method, iteration: iteration,
         record: \.instruction.record
       ) { [inputs] in inputs.requests.greedyAnswer(of: student, to: $0.instruction) }
       var next = pools
@@ -124,6 +150,9 @@ extension GenerationResult? {
 }
 
 extension RunStore {
+  /// The decision with the run's `ControlImages`.
+  static let controlImages = "control images"
+
   /// - Throws: `StoreError.corrupt` if the plan is missing or invalid.
   func instructionPlan() throws -> InstructionPlan {
     guard let plan: InstructionPlan = try largeValue(Fact.instructionPlan) else {

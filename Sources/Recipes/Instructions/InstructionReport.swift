@@ -18,7 +18,7 @@ struct InstructionReport {
     guard try store.hasFixedInputs() else { return }
     let plan = try store.instructionPlan()
     let questions = try plan.validationQuestions(in: store)
-    report.instructionVerdict = try verdict(on: questions, plan, report)
+    report.instructionVerdict = try verdict(plan, report)
     report.firstEvaluations = try withReferenceScores(
       report.firstEvaluations, on: questions, iteration: 0)
 
@@ -40,46 +40,28 @@ struct InstructionReport {
   }
 
   /// Nil until a fine-tuned student has been validated.
-  private func verdict(on asked: [EvaluationQuestion], _ plan: InstructionPlan, _ report: RunReport)
-    throws -> InstructionVerdict?
-  {
-    let set = inputs.validationIndex
-    let scores = try store.evaluations().filter {
-      $0.set == set && $0.iteration <= inputs.settings.method.iterations
-    }
-    guard let saved = scores.bestIteration(on: set), let last = scores.map(\.iteration).max()
-    else { return nil }
-    func replies(of subject: EvaluationSubject, _ iteration: Int) throws -> ValidationSet.Replies {
-      try store.results(of: .evaluation(subject, set: set, iteration: iteration))
-    }
-    let teacher = try replies(of: .teacher, 0)
-    let students = try (0...last).map { try replies(of: .student, $0) }
-    let answered = asked.indices.filter { students[0][$0] != nil && students[saved][$0] != nil }
-    let graded = answered.compactMap { item in
-      TeacherAnswer(teacher[item], to: asked[item].text).map { (item: item, reference: $0) }
-    }
-    let questions = graded.map { item, reference in
-      let answers = students.map { $0[item].answer }.map {
-        InstructionVerdict.Answer($0, agreement: reference.agreement(of: $0))
-      }
-      return InstructionVerdict.Question(
-        text: asked[item].text, images: asked[item].images, skill: asked[item].skill,
-        teacher: reference.text, answers: answers)
-    }
+  private func verdict(_ plan: InstructionPlan, _ report: RunReport) throws -> InstructionVerdict? {
+    var answers = try ValidationAnswers(inputs, plan: plan)
+    guard let saved = answers.savedIteration else { return nil }
+    let last = answers.lastIteration
+    answers.apply(try store.decision(RunPhase.judging(last).name) ?? [])
     let requests = try [0] + (1...last).map { try self.requests(upTo: $0, plan, report) }
-    guard var verdict = InstructionVerdict(questions, requests: requests, iteration: saved) else {
-      return nil
-    }
+    let rows = answers.rows
+    guard
+      var verdict = InstructionVerdict(rows.map(\.question), requests: requests, iteration: saved)
+    else { return nil }
 
-    verdict.unansweredQuestions = asked.count - graded.count
-    verdict.longAnswers = graded.count { !$0.reference.isGradable }
-    verdict.augmentedQuestions = graded.count { $0.item >= plan.validation.count }
+    verdict.unansweredQuestions = answers.asked - rows.count
+    verdict.refusedQuestions = answers.refused > 0 ? answers.refused : nil
+    verdict.longAnswers = rows.count { !$0.reference.isShort }
+    verdict.augmentedQuestions = rows.count { $0.item >= plan.validation.count }
     verdict.lookalikes = plan.lookalikes
     verdict.input = try store.value(inputTrialFact)
     if verdict.images > 0 {
-      let blind = try replies(of: .studentBlind, saved)
-      let credits = graded.map { $0.reference.agreement(of: blind[$0.item].answer) }
-      verdict.withoutImages = credits.reduce(0, +) / Double(credits.count)
+      let blind = try store.results(
+        of: .evaluation(.studentBlind, set: inputs.validationIndex, iteration: saved))
+      let agreeing = rows.count { $0.reference.match(blind[$0.item].answer) == .same }
+      verdict.withoutImages = Double(agreeing) / Double(rows.count)
     }
     return verdict
   }
@@ -100,28 +82,26 @@ struct InstructionReport {
   /// Adds a score against the instruction file's references for each of `evaluations` that is on
   /// the validation set, which itself measures agreement with the teacher. This needs no request.
   ///
-  /// A short reference is graded as correct or incorrect, a long one by its ROUGE-L with the
-  /// answer. Questions without a reference do not count.
+  /// Questions without a short reference do not count.
   private func withReferenceScores(
     _ evaluations: [RunReport.Evaluation]?, on questions: [EvaluationQuestion], iteration: Int
   ) throws -> [RunReport.Evaluation]? {
-    guard var all = evaluations else { return evaluations }
-    guard questions.contains(where: { $0.reference != nil }) else { return all }
-    let expected = questions.map { question in
-      question.reference.map { expectedAnswer($0, to: question.text) ?? .like($0) }
-    }
-    for agreement in all where agreement.set == RunReport.validationSet {
+    guard let evaluations else { return nil }
+    // If the teacher has given only long answers, only the verdict has their agreement.
+    var all = evaluations.filter { $0.set != RunReport.validationSet || $0.items != 0 }
+    let references = questions.enumerated().compactMap { item, question in
+      question.reference.map { (item: item, answer: ReferenceAnswer($0, to: question.text)) }
+    }.filter(\.answer.isShort)
+    if references.isEmpty { return all }
+    for agreement in evaluations where agreement.set == RunReport.validationSet {
       guard let subject = EvaluationSubject(rawValue: agreement.subject) else { continue }
       let array = JobArray.evaluation(subject, set: inputs.validationIndex, iteration: iteration)
-      let answers = try store.results(of: array).mapValues(\.text)
-      let credits = expected.enumerated().compactMap { item, expected in
-        expected.map {
-          if case .credit(let credit) = grade(answers[item] ?? "", for: $0) { credit } else { 0.0 }
-        }
-      }
+      let replies = try store.results(of: array)
+      let credits = references.map { $0.answer.match(replies[$0.item].answer) == .same ? 1.0 : 0 }
       var score = agreement
       score.set = "validation-references"
       score.items = credits.count
+      score.effectiveItems = nil
       score.accuracy = credits.reduce(0, +) / Double(max(1, credits.count))
       all.append(score)
     }

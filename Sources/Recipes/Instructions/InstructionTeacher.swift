@@ -22,7 +22,8 @@ struct InstructionTeacher {
   func answer(_ pools: Pools, iteration: Int) async throws {
     try await run.phase(.answering(iteration)) {
       let earlier = pools.cache.dropLast(pools.tuning.count)
-      try await run.askTeacher(requests(pools.tuning), after: requests(earlier))
+      let references = pools.tuning.count { reference(of: $0) != nil }
+      try await run.askTeacher(requests(pools.tuning), after: requests(earlier), given: references)
     }
   }
 
@@ -32,7 +33,7 @@ struct InstructionTeacher {
     try await run.ask(requests(instructions[...]), as: .replacingAnswers, toleratesFailures: true)
   }
 
-  /// The answer that the student's is compared with; nil if its job was quarantined, or if the
+  /// The answer that the student's is compared with; nil if its job has no result, or if the
   /// reply has nothing but reasoning.
   func storedAnswer(to instruction: Instruction) throws -> String? {
     if let reference = reference(of: instruction) { return reference }
@@ -65,9 +66,11 @@ struct InstructionTeacher {
     inputs.settings.answers == .references ? instruction.reference : nil
   }
 
-  private func requests(_ instructions: ArraySlice<Instruction>) -> Requests {
-    let usesReferences = inputs.settings.answers == .references
-    let asked = usesReferences ? instructions.filter { $0.reference == nil }[...] : instructions
+  private func requests(_ instructions: ArraySlice<Instruction>) throws -> Requests {
+    let unaffordable = try run.store.verdictReserve().unanswered
+    let asked = instructions.filter {
+      inputs.settings.asksTeacher(about: $0) && !unaffordable.contains($0.id.jobIndex)
+    }[...]
     return Requests(.teacherAnswers, about: asked, inputs.requests.teacherAnswer)
   }
 }

@@ -67,6 +67,7 @@ struct Judge {
       }
       try assessments.flush()
       try await requireSomeScores(in: assessments, naming: studentRequests)
+      try assessments.finish()
     }
   }
 
@@ -89,10 +90,10 @@ struct Judge {
   /// The teacher's answer; nil if it has none, or if the judge is not asked about such an answer.
   private func answerForJudge(to instruction: Instruction) throws -> String? {
     guard let answer = try teacher.storedAnswer(to: instruction) else { return nil }
-    return needsJudge(TeacherAnswer(answer, to: instruction.text)) ? answer : nil
+    return needsJudge(ReferenceAnswer(answer, to: instruction.text)) ? answer : nil
   }
 
-  private func needsJudge(_ answer: TeacherAnswer) -> Bool {
+  private func needsJudge(_ answer: ReferenceAnswer) -> Bool {
     method.judgedAnswers == .all || !answer.isShort
   }
 
@@ -105,15 +106,16 @@ struct Judge {
     return AnswerPair(instruction, teacher: teacherAnswer, student: student.answer)
   }
 
-  /// Compares the answers by their words if they are short or the same, or if the run has no judge.
+  /// Compares the answers directly if they are short or the same, or if the run has no judge. An
+  /// answer that only a reader could compare then counts as a failure.
   ///
   /// - Returns: nil if the judge has to be asked.
   private func assessmentWithoutJudge(of pair: AnswerPair, scores: ScoreSource) -> Assessment? {
-    let reference = TeacherAnswer(pair.teacher, to: pair.instruction.text)
+    let reference = ReferenceAnswer(pair.teacher, to: pair.instruction.text)
     let areSame = similarity(of: pair.student, to: pair.teacher) == 1
     if scores != .agreement, needsJudge(reference), !areSame { return nil }
-    let wordScores = agreementScores(reference.agreement(of: pair.student))
-    return assess(teacherFirst: wordScores, studentFirst: wordScores, threshold: method.threshold)
+    let direct = agreementScores(reference.match(pair.student) == .same ? 1 : 0)
+    return assess(teacherFirst: direct, studentFirst: direct, threshold: method.threshold)
   }
 
   /// Throws if the phase has sent requests, and yet no instruction has scores.
@@ -139,38 +141,56 @@ struct Judge {
     let configured = inputs.settings.scores
     guard method.checksJudge, configured != .agreement else { return configured }
     let result = try await run.once(RunPhase.checkingJudge.name) {
+      let earlier = try run.store.verdictReserve().trial
+      if let pairs = earlier?.outcome?.check.pairs, pairs >= JudgeTrial.pairsRange.lowerBound {
+        return JudgeTrialResult(outcome: earlier?.outcome)
+      }
       guard try allowance.coversJudgeTrial(after: pools) else {
         inputs.log.notice(
-          "the request limit is too low for a judge, so answers are compared by their words")
+          "the request limit is too low for a judge, so answers are compared without one")
         return JudgeTrialResult(isUnaffordable: true)
       }
       guard pools.cache.count >= JudgeTrial.pairsRange.lowerBound else { return JudgeTrialResult() }
       try await run.enter(.checkingJudge)
-      return JudgeTrialResult(outcome: try await runTrial(JudgeTrial(configured), on: pools))
+      try await teacher.replaceRetractedAnswers(to: pools.cache)
+      let pairs = try JudgeTrial.pairs(of: pools.cache, seed: method.seed, answer: answerForJudge)
+      // A limit says nothing about the judge.
+      return try await run.testJudge(on: pairs, as: .judgeTrial, maxMissing: 0, inputs)
     }
     return result.scores(insteadOf: configured)
   }
+}
 
-  private func runTrial(_ trial: JudgeTrial, on pools: Pools) async throws -> JudgeTrial.Outcome? {
-    try await teacher.replaceRetractedAnswers(to: pools.cache)
-    let pairs = try JudgeTrial.pairs(
-      of: pools.cache, seed: method.seed, answer: answerForJudge)
-    var trial = trial
+extension RunContext {
+  /// Runs a `JudgeTrial`, and tells the user its outcome.
+  ///
+  /// - Parameters:
+  ///   - maxMissing: see `ask`.
+  ///   - maxRequests: the trial ends before it would exceed these.
+  func testJudge(
+    on pairs: [AnswerPair], as array: JobArray, maxMissing: Int? = nil, maxRequests: Int = .max,
+    _ inputs: RunInputs
+  ) async throws -> JudgeTrialResult {
+    var trial = JudgeTrial(inputs.settings.scores)
+    var sent = 0
     while case let questions = trial.nextQuestions(pairs: pairs.count), !questions.isEmpty {
-      let requests = Requests(.judgeTrial, for: questions, index: \.index) { [trial] question in
+      sent += questions.count
+      if sent > maxRequests { break }
+      let requests = Requests(array, for: questions, index: \.index) { [trial] question in
         inputs.requests.judgment(
           of: pairs[question.pair], for: question, scores: trial.scores(attempt: question.attempt))
       }
       // A judge that fails is an outcome of the trial, and no reason to abort the run.
-      try await run.ask(requests, as: Stage("Testing the judge"), toleratesFailures: true)
-      let replies = try run.store.results(of: .judgeTrial)
+      try await ask(
+        requests, as: Stage("Testing the judge"), toleratesFailures: true, maxMissing: maxMissing)
+      let replies = try store.results(of: array)
       for question in questions { trial.receive(replies[question.index], to: question) }
     }
     if let outcome = trial.outcome {
-      let isReplaced = outcome.used != outcome.configured
-      await run.show(isReplaced ? .warning("\(outcome)") : .notice("\(outcome)"))
+      let hasProblem = outcome.used != outcome.configured || outcome.isLenient
+      await show(hasProblem ? .warning("\(outcome)") : .notice("\(outcome)"))
     }
-    return trial.outcome
+    return JudgeTrialResult(outcome: trial.outcome)
   }
 }
 

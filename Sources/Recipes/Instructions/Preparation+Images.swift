@@ -81,7 +81,8 @@ extension Preparation {
     // An image that most instructions share, such as a legend, is on both sides on purpose.
     let heldOut = Set(validation).subtracting(training)
     if heldOut.isEmpty { return 0 }
-    let count = countLookalikes(among: thumbnails(of: heldOut), of: thumbnails(of: Set(training)))
+    let count = countLookalikes(
+      among: thumbnails(of: heldOut).map(\.named), of: thumbnails(of: Set(training)).map(\.named))
     if count > 0 {
       log.warning(
         """
@@ -93,8 +94,16 @@ extension Preparation {
     return count
   }
 
+  /// Groups the validation images, and gives each one another for the control.
+  func controlImages(for validation: Set<Digest>) -> ControlImages {
+    let thumbnails = Dictionary(uniqueKeysWithValues: thumbnails(of: validation))
+    return ControlImages(Array(validation), thumbnails: thumbnails, seed: settings.method.seed)
+  }
+
   /// An image that can no longer be read is left out here, and reported by the phase that needs it.
-  private func thumbnails(of images: Set<Digest>) -> [(name: String, thumbnail: Thumbnail)] {
+  private func thumbnails(of images: Set<Digest>) -> [(
+    image: Digest, named: (name: String, thumbnail: Thumbnail)
+  )] {
     // The order of digests is as good as random.
     let sample = Array(images.sorted().prefix(Self.comparedImagesMax))
     progress.begin("comparing images", unit: "images", total: sample.count)
@@ -104,7 +113,7 @@ extension Preparation {
       let name = fileDigests.path(of: image) ?? "\(image)"
       let decoded = try? Image.decode(
         fileDigests.content(of: image), name: name, downTo: Thumbnail.decodedSide)
-      return decoded.map { (name: name, thumbnail: Thumbnail($0.image)) }
+      return decoded.map { (image: image, named: (name: name, thumbnail: Thumbnail($0.image))) }
     }
     return thumbnails.compactMap { $0 }
   }

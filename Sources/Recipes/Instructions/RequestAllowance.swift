@@ -17,9 +17,9 @@ struct RequestAllowance {
   /// Whether the judge's trial takes at most a quarter of the requests that the first iteration
   /// has left. For a judge that the user has asked for, the requests are reserved.
   func coversJudgeTrial(after pools: Pools) throws -> Bool {
-    guard let plan, method.judgedAnswers == .long else { return true }
+    guard let total = try totalForTraining(), method.judgedAnswers == .long else { return true }
     let used = try answers(to: pools.cache) + jobs(.newInstructions(iteration: 0))
-    return plan.total - used >= 4 * method.requestsForJudgeTrial
+    return total - used >= 4 * method.requestsForJudgeTrial
   }
 
   /// How many instructions the judge may assess.
@@ -42,13 +42,38 @@ struct RequestAllowance {
     }
   }
 
-  /// The requests between this iteration's fine-tuning and the next one, or the end of the run.
-  private func share(after iteration: Int, _ pools: Pools) throws -> Int? {
-    guard let plan else { return nil }
+  /// The requests for training data that are left after an iteration's fine-tuning. It is negative
+  /// if the pools have more instructions than the teacher may answer.
+  func unplanned(after iteration: Int, _ pools: Pools) throws -> Int? {
+    guard let total = try totalForTraining() else { return nil }
     var used = try answers(to: pools.cache) + judgeAndAugmentorRequests(before: iteration)
     if iteration == 1 { used += try jobs(.judgeTrial) }
-    if iteration == method.iterations { return max(0, plan.total - used) }
-    let unreserved = plan.total - used - method.requestsForLastAssessment
+    return total - used
+  }
+
+  /// The requests that the limit has left once an iteration is over, including the spare ones.
+  func remaining(after iteration: Int) throws -> Int? {
+    guard let plan, let limit = method.maxTeacherRequests else { return nil }
+    let trial = try jobs(.validationJudgeTrial) + (iteration <= 1 ? jobs(.judgeTrial) : 0)
+    let others = try judgeAndAugmentorRequests(before: max(1, iteration)) + judgments(in: iteration)
+    let used =
+      try trial + others + jobs(.teacherAnswers)
+      + (iteration > 0 ? jobs(.newInstructions(iteration: iteration)) : 0)
+    // Only the ledger knows of retries, and of a limit that was lowered.
+    let sent = try inputs.store.ledger.totals().values.reduce(0) { $0 + $1.usage.requests }
+    return max(0, min(plan.total + inputs.settings.spareTeacherRequests - used, limit - sent))
+  }
+
+  /// The plan's total, without the requests that are kept for the verdict.
+  private func totalForTraining() throws -> Int? {
+    try plan.map { try $0.total - inputs.store.verdictReserve().requests }
+  }
+
+  /// The requests between this iteration's fine-tuning and the next one, or the end of the run.
+  private func share(after iteration: Int, _ pools: Pools) throws -> Int? {
+    guard let unplanned = try unplanned(after: iteration, pools) else { return nil }
+    if iteration == method.iterations { return max(0, unplanned) }
+    let unreserved = unplanned - method.requestsForLastAssessment
     return max(0, unreserved / (method.iterations - iteration))
   }
 

@@ -40,6 +40,7 @@ extension RunInputs {
     report.configSha256 = try store.fact(Fact.config)
     report.pretraining?.pairs = try store.pretrainingSamples()
     try addTrainingData(to: &report)
+    try addEffectiveSizes(to: &report)
     report.skipped = try (SkippedRecords.all(in: folder) + quarantined()).map { all in
       var first = all
       first.records = Array(all.records.prefix(20))
@@ -53,6 +54,31 @@ extension RunInputs {
     try preparation.recipe.complete(&report, self)
     try RunReport.encoder().write(report, toFile: folder.report)
     return report
+  }
+
+  /// Lets the intervals of the evaluations allow for related questions. The report has no credit
+  /// for each question, so it assumes the worst: that those of a group are all right or all wrong.
+  private func addEffectiveSizes(to report: inout RunReport) throws {
+    var groupsBySet = [RunReport.validationSet: try store.validationGroups()]
+    for benchmark in benchmarks {
+      let originals = benchmark.expected.items.filter { $0.rotationOf == nil }
+      groupsBySet[benchmark.questions.name] = groups(ofImages: originals.map(\.images))
+    }
+    let sizes = groupsBySet.mapValues { groups in
+      effectiveSize(of: groups.map { Estimate.Observation(0, group: $0) })
+    }
+    func withSize(_ evaluation: RunReport.Evaluation) -> RunReport.Evaluation {
+      guard let size = sizes[evaluation.set], size > 0, size < Double(evaluation.items ?? 0) else {
+        return evaluation
+      }
+      var sized = evaluation
+      sized.effectiveItems = size
+      return sized
+    }
+    report.firstEvaluations = report.firstEvaluations?.map(withSize)
+    for (place, iteration) in report.iterations.enumerated() {
+      report.iterations[place].evaluations = iteration.evaluations?.map(withSize)
+    }
   }
 
   private func addTrainingData(to report: inout RunReport) throws {

@@ -2,6 +2,7 @@ import ComdBlobStore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
+import ComdEvaluation
 import ComdStore
 import Foundation
 import Logging
@@ -76,7 +77,9 @@ extension RunStore {
   /// - Parameter validation: the index of the evaluation set that selects the best iteration.
   func savedStudent(validation: Int) throws -> TrainingExport? {
     let students = try trainings().compactMap(\.export)
-    guard let best = try evaluations().bestIteration(on: validation) else { return students.last }
+    guard let best = try validationHistory(on: validation).bestIteration else {
+      return students.last
+    }
     return students.last { $0.training.iteration <= best }
   }
 

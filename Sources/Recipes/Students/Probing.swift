@@ -216,7 +216,8 @@ final class Probing {
   private func requireEnoughExamples() throws {
     guard examples.count < 2 else { return }
     throw PreparationError.model(
-      path: task.settings.data.images, what: "too few images have a valid answer to learn from")
+      path: task.settings.data.images,
+      what: "too few images have a valid answer to learn from. \(PreparationError.newRunAdvice)")
   }
 
   private func warnOfInexpressibleAnswers(in answered: [TaskExample]) {

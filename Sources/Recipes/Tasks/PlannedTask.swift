@@ -50,7 +50,7 @@ struct PlannedTask: Sendable {
     let trainedPrompt = kind.prompt(isTrained: true)
     let isHuman = settings.hasHumanTeacher
     return ValidationSet(
-      count: images.count, studentSubjects: [.student],
+      count: images.count, groups: plan.split.validation.map(\.group), studentSubjects: [.student],
       request: { item, subject, model, iteration in
         let studentPrompt = iteration > 0 ? trainedPrompt : untrainedPrompt
         let prompt = subject == .teacher ? teacherPrompt : studentPrompt

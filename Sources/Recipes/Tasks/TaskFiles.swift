@@ -13,9 +13,8 @@ extension TaskResults {
   /// The files that the student's folder gets, by name: its task and its model card. They hold
   /// nothing that differs between two runs with the same inputs, such as speeds or paths.
   func studentFiles(_ verdict: Verdict) throws -> [String: [UInt8]] {
-    let teacherAnswers = evaluated.filter(\.isValidation).compactMap(\.teacher)
     var card = TaskCard(
-      definition.knowingWords(of: teacherAnswers), precision: task.studentPrecision,
+      definition, precision: task.studentPrecision,
       teacherCalibration: answers.teacherPrior.prior != nil,
       validation: definition.confidenceRecord(evaluated, students: comparedStudents))
     card.features = student.features

@@ -3,6 +3,7 @@ import ComdBlobStore
 import ComdCoordinatorRuntime
 import ComdDatasets
 import ComdDomain
+import ComdEvaluation
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -72,8 +73,8 @@ extension TaskRecipe {
 
   /// Nil until a trained student has been evaluated.
   private func results(_ inputs: RunInputs) throws -> TaskResults? {
-    let scores = try inputs.store.evaluations()
-    guard let saved = scores.bestIteration(on: inputs.validationIndex) else { return nil }
+    let history = try inputs.store.validationHistory(on: inputs.validationIndex)
+    guard let saved = history.bestIteration else { return nil }
     let planned = PlannedTask(task, plan: try inputs.store.requiredTaskPlan(), inputs: inputs)
     return try TaskResults(planned, kind: makeKind(planned), savedIteration: saved)
   }

@@ -111,7 +111,10 @@ struct TaskResults {
     }
     let unansweredTraining = split.training.count - trainingAnswers.count
     let unanswered = unansweredTraining + evaluated.count { $0.teacher == nil }
-    if unanswered > 0 {
+    if let limit = try store.fact(Fact.reachedLimit) {
+      let consequence = unanswered > 0 ? ", and \(unanswered) images have no valid answer" : ""
+      notes.append("The run has reached \(limit)\(consequence).")
+    } else if unanswered > 0 {
       let failure =
         settings.hasHumanTeacher ? "could not tell on" : "refused or gave no valid answer about"
       notes.append("The teacher \(failure) \(unanswered) images.")

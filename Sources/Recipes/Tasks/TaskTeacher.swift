@@ -26,7 +26,10 @@ struct TaskTeacher {
     }
     try await run.phase(.answering(iteration)) {
       let earlier = images.filter { $0.iteration < iteration }
-      try await run.askTeacher(requests(about: new), after: requests(about: earlier))
+      // An active learner is trained only once, so the earlier images are still new to it.
+      let untrained = task.settings.selectsBeforeTraining ? earlier.count : 0
+      let given = untrained + new.count { $0.label != nil }
+      try await run.askTeacher(requests(about: new), after: requests(about: earlier), given: given)
       if iteration == 1, !task.hasValidationSet { try await checkReplies(about: new) }
     }
     let iterations = task.settings.trainingScope.iterations(upTo: iteration)
@@ -37,7 +40,7 @@ struct TaskTeacher {
   /// Stops the run if most replies are invalid, as the validation set otherwise does.
   private func checkReplies(about images: [TrainingImage]) async throws {
     let stored = try run.store.results(of: .imageAnswers)
-    let replies = images.filter { $0.label == nil }.map { stored[$0.number] }
+    let replies = images.compactMap { stored[$0.number] }
     let warning = try TaskValidation.check(
       replies, to: task.definition, about: "first", isHuman: task.settings.hasHumanTeacher)
     if let warning { await run.show(.warning(warning)) }

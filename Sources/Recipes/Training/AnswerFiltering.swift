@@ -40,7 +40,7 @@ struct AnswerFiltering {
         \(truncated) of the teacher's \(accepted.count) answers were truncated at \
         \(settings.maxTokens.answer) tokens; the student is trained on them without an \
         end-of-sequence token. To avoid this, set `filters.truncated`, or raise \
-        `max_new_tokens.answer` in a new run
+        --max-new-tokens (`max_new_tokens.answer`) in a new run
         """)
     }
     return accepted

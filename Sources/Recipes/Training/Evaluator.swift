@@ -14,7 +14,9 @@ struct ValidationSet {
   typealias Replies = [Int: GenerationResult]
 
   var count: Int
-  /// How the student is asked: with the images, and perhaps also without.
+  /// `Estimate.Observation.group` of the first questions, which are those that are scored.
+  var groups: [Int?]
+  /// How the student is asked: with the images, and perhaps also without them, or with others.
   var studentSubjects: [EvaluationSubject]
   var request:
     (_ item: Int, EvaluationSubject, _ model: Digest, _ iteration: Int) -> GenerationRequest
@@ -58,7 +60,10 @@ final class Evaluator {
       repeat {
         teacherCount = try validation?.teacherCount?()
         let lists = try evaluations.map { try requests(of: $0, iteration: iteration) }
-        try await run.ask(lists, as: stage(of: evaluations))
+        // At a limit, most of the validation set is enough, and calibration is not needed.
+        let questions = teacherCount ?? validation?.count ?? 0
+        let maxMissing = validation?.onlyCalibrates == true ? questions : questions / 4
+        try await run.ask(lists, as: stage(of: evaluations), maxMissing: maxMissing)
       } while try validation?.teacherCount?() != teacherCount
       for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
       try inputs.writeReport()
@@ -69,7 +74,7 @@ final class Evaluator {
 
   /// Whether the last iterations, up to this one, have gained next to nothing in validation.
   func hasPlateaued(after iteration: Int) throws -> Bool {
-    try run.store.evaluations().hasPlateaued(in: iteration, on: inputs.validationIndex)
+    try run.store.validationHistory(on: inputs.validationIndex).hasPlateaued(in: iteration)
   }
 
   /// One model's answers to one evaluation set.
@@ -87,7 +92,11 @@ final class Evaluator {
 
   private func evaluations(of student: Digest?, iteration: Int) -> [Evaluation] {
     var studentSubjects = inputs.benchmarks.map { _ in [EvaluationSubject.student, .studentBlind] }
-    if let validation { studentSubjects.append(validation.studentSubjects) }
+    if let validation {
+      // Only a fine-tuned student is compared with its control.
+      let subjects = validation.studentSubjects.filter { $0 != .studentControl || iteration > 0 }
+      studentSubjects.append(subjects)
+    }
     var evaluations: [Evaluation] = []
     for (set, subjects) in studentSubjects.enumerated() {
       if let student { evaluations += subjects.map { Evaluation($0, student, set: set) } }
@@ -158,7 +167,7 @@ final class Evaluator {
         """
         \(benchmark.questions.name): \(truncated) of the \(evaluation.subject.rawValue)'s \
         \(items.count) replies were truncated, which may lower its score: see \
-        `max_new_tokens.answer`
+        --max-new-tokens (`max_new_tokens.answer`)
         """)
     }
     return ComdEvaluation.score(
@@ -187,8 +196,23 @@ final class Evaluator {
       // Early stopping pairs the students' credits by position. The items are therefore decided
       // once, although replacing a retracted answer of the teacher may change which are graded.
       let paired = try await run.once("paired validation items") { graded }
+      _ = try await run.once(RunStore.groupsDecision) {
+        paired.map { validation.groups.indices.contains($0) ? validation.groups[$0] : nil }
+      }
       score.credits = paired.map { UInt8((100 * (scored.credits[$0] ?? 0)).rounded()) }
     }
     return score
+  }
+}
+
+extension RunStore {
+  fileprivate static let groupsDecision = "validation groups"
+
+  /// `Estimate.Observation.group` of the validation items that have credits.
+  func validationGroups() throws -> [Int?] { try decision(Self.groupsDecision) ?? [] }
+
+  /// - Parameter set: the index of the validation set among the evaluation sets.
+  func validationHistory(on set: Int) throws -> ValidationHistory {
+    try ValidationHistory(evaluations(), on: set, groups: validationGroups())
   }
 }

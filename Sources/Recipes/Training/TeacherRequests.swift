@@ -6,19 +6,27 @@ import ComdStore
 
 // The steps that all recipes share when they get training data from the teacher.
 
+/// Fewer examples than this are too few to learn from.
+let trainingExamplesMin = 12
+
 extension RunContext {
-  /// Has the teacher answer an iteration's new training data.
+  /// Has the teacher answer an iteration's new training data, as far as the limits allow.
   ///
-  /// - Parameter earlier: the requests of earlier iterations. They are only sent again if their
-  ///   answers have been retracted.
-  func askTeacher(_ new: Requests, after earlier: Requests) async throws {
+  /// - Parameters:
+  ///   - earlier: the requests of earlier iterations. They are only sent again if their answers
+  ///     have been retracted, or a limit has declined them.
+  ///   - given: how many examples are new to the student without these answers, such as labels.
+  /// - Throws: `Budget.End.limit` if a limit leaves too few new examples for a training run.
+  func askTeacher(_ new: Requests, after earlier: Requests, given: Int) async throws {
     try await ask(earlier, as: .replacingAnswers, toleratesFailures: true)
     // The user should learn of a low token limit before all answers are paid for.
     var answers = 0
     var truncated = 0
     var hasWarned = false
     let unit = new.array.unit == .image ? "images" : "instructions"
-    try await ask(new, as: Stage("Asking the teacher", unit: unit)) { answer in
+    let stage = Stage("Asking the teacher", unit: unit)
+    let maxMissing = max(0, new.count + given - trainingExamplesMin)
+    let limit = try await ask(new, as: stage, maxMissing: maxMissing) { answer in
       answers += 1
       if answer.stop.isTruncated { truncated += 1 }
       guard !hasWarned, truncated >= 10, 10 * truncated >= answers else { return }
@@ -26,8 +34,9 @@ extension RunContext {
       await show(
         .warning(
           "\(truncated) of the teacher's first \(answers) answers were truncated. For complete "
-            + "answers, stop this run, raise `max_new_tokens.answer`, and start a new run"))
+            + "answers, stop this run, raise --max-new-tokens, and start a new run"))
     }
+    if let limit { try store.setFact(Fact.reachedLimit, limit.name) }
   }
 
   /// Selects the candidates that the teacher answers next: at random, or those on which the student

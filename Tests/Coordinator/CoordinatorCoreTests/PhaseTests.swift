@@ -61,6 +61,22 @@ struct PhaseTests {
     #expect(driver.submit([testRequest(1)]).assignments(to: alice).map(\.job) == [JobID(4)])
   }
 
+  @Test("discards and delivers the jobs that a limit declines, and counts none as failed")
+  func declined() {
+    // The last job follows the first, and the worker has room for another.
+    var driver = Driver(instructions: 20, images: 1)
+    var twin = testRequest(1)
+    twin.label.index = 21
+    _ = driver.submit([twin]) + driver.join(alice) + driver.beat(alice, credit: 1)
+
+    let limit = ReachedLimit.requests(sent: 5, limit: 5)
+    let effects = driver.handle(.declined((1...19).map { JobID($0) }, limit))
+    #expect(effects.persisted.contains(.discarded(JobID(21))) && effects.notes.isEmpty)
+    #expect(effects.delivered.map(\.limit) == Array(repeating: limit, count: 20))
+    #expect(driver.machine.summary.quarantined == 0)
+    #expect(effects.assignments(to: alice).map(\.job) == [JobID(20)])
+  }
+
   @Test("stores the workers' latest compute times when it ends")
   func busy() {
     var driver = Driver(instructions: 0)

@@ -2,6 +2,7 @@ import ComdBlobStore
 import ComdCoordinatorCore
 import ComdDomain
 import ComdLocks
+import ComdSettings
 import ComdStore
 import ComdTransport
 import Logging
@@ -27,8 +28,10 @@ private final class Host: Sendable {
   private let server: MessageServer
   private let mail = Mutex<[WorkerID: [CoordinatorMessage]]>([:])
 
-  /// - Parameter stored: what an earlier process has committed.
-  init(stored: [Change] = []) throws {
+  /// - Parameters:
+  ///   - stored: what an earlier process has committed.
+  ///   - limited: the settings of a run with a request limit.
+  init(stored: [Change] = [], limited: RunSettings? = nil) throws {
     folder = try TemporaryFolder()
     let store = try RunStore(folder: folder.path)
     try store.commit(stored)
@@ -45,6 +48,7 @@ private final class Host: Sendable {
     }
     loop = ClusterLoop(
       machine: try restore(), store: store, control: server,
+      jobLimit: try limited.flatMap { try JobLimit($0, store: store) },
       log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, restore: restore)
   }
 
@@ -128,6 +132,24 @@ struct RecipeHostingTests {
     return [
       .jobsCreated([job]), .leased(job.id, attempt: 1, to: alice), .accepted(report, from: alice),
     ]
+  }
+
+  @Test("gives a local teacher no more jobs than the limit, also over several starts")
+  func limit() async throws {
+    let config = """
+      models: { teacher: { path: t }, student: { path: s } }
+      data: { images: i }
+      task: { prompt: which, max_teacher_requests: 40 }
+      """
+    let host = try Host(stored: wrongAnswer, limited: RunSettings.parse(config, file: "/a.yaml"))
+    try await host.run { run in
+      try await run.enter(work)
+      let limit = try await run.ask(Requests(array, count: 50, request: question), maxMissing: 10)
+      #expect(limit == .requests(sent: 40, limit: 40))
+    } outcome: { _ in
+      .success(testResult("right"))
+    }
+    #expect(try host.store.results(of: array).count == 40)
   }
 
   @Test(

@@ -66,6 +66,21 @@ struct RestoreTests {
     store.close()
   }
 
+  @Test("retries only the quarantined jobs of an unfinished phase", arguments: [false, true])
+  func retried(isFinished: Bool) throws {
+    let folder = try TemporaryFolder()
+    let store = try RunStore(folder: folder.path)
+    let jobs = (1...3).map { job($0) }
+    try store.commit([.jobsCreated([jobs[0]]), .quarantined(jobs[0].id)])
+    try store.commit([.phase(RunPhase("second"), firstJob: jobs[1].id)])
+    try store.commit([.jobsCreated(Array(jobs[1...])), .quarantined(jobs[1].id)])
+    if isFinished { try store.setDecision("second", true, knownRetractions: 0) }
+    #expect(try store.discardQuarantinedJobs() == (isFinished ? 0 : 1))
+    #expect(try store.quarantinedIndices(of: items) == (isFinished ? [1, 2] : [1]))
+    #expect(try store.restore().jobs.last?.state == .open)
+    store.close()
+  }
+
   @Test("from a new folder is in its initial state")
   func new() throws {
     let folder = newFolder()

@@ -44,6 +44,22 @@ struct HostedTests {
     }
   }
 
+  @Test(
+    "is asked for new instructions with a schema, which it may follow, ignore, reject or fail on",
+    arguments: [200, 400, 500])
+  func instructions(status: Int) async throws {
+    let server = try ScriptedServer { _, body in
+      let fails = status != 200 && body.contains("response_format")
+      return fails ? .json("{}", status: status) : .json(completion("1. Who?"))
+    }
+    defer { server.close() }
+    #expect(
+      try await texts(client(server), count: 3, form: .instructions).allSatisfy { $0 == "1. Who?" })
+    let withSchema = server.questions.count { $0.contains("new_questions") }
+    #expect(withSchema == (status == 200 ? 3 : 1))
+    #expect(server.questions.count == (status == 200 ? 3 : 4))
+  }
+
   @Test("is sent neither a seed nor top_p with a greedy request")
   func greedy() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("3")) }

@@ -50,7 +50,7 @@ struct AdmissionTests {
 
   @Test("rejects at exactly the limit and admits below it")
   func atTheLimit() {
-    var pools = Pools(imported: [draft("a b c d e f g x y z"), draft("h")])
+    var pools = Pools(imported: [draft("a b c d e f g x y z"), draft("a h")])
     let decisions = admit(
       [
         Proposal(from: InstructionID(1), reply: "a b c d e f g u v w"),
@@ -72,13 +72,13 @@ struct AdmissionTests {
         Proposal(from: InstructionID(1), reply: "Question: nine?"),
         Proposal(from: InstructionID(2), reply: nil),
         Proposal(from: InstructionID(3), reply: " "),
-        Proposal(from: InstructionID(4), reply: "six?\nseven?"),
+        Proposal(from: InstructionID(4), reply: "It is a cat."),
         Proposal(from: InstructionID(5), reply: "what is the", isTruncated: true),
       ], to: &pools, iteration: 3, method: method)
     #expect(
       outcomes(decisions) == [
         .admitted(InstructionID(6)), .rejected(.failed), .rejected(.empty),
-        .rejected(.form("more than one line")), .rejected(.form("cut off")),
+        .rejected(.form("not a question")), .rejected(.form("truncated")),
       ])
     #expect(
       Array(pools.tuning) == [

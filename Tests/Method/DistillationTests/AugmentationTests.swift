@@ -83,7 +83,7 @@ struct ProposalCleaningTests {
       ("New question: What is it?", "What is it?"), ("QUESTION: \"What?\"", "What?"),
       ("\"Question: What?\"", "What?"), ("Describe it", "Describe it"),
       ("What does \"STOP\" mean?", "What does \"STOP\" mean?"),
-      ("\"A\" or \"B\"", "\"A\" or \"B\""), ("这是什么？", "这是什么？"),
+      ("\"A\" or \"B\"?", "\"A\" or \"B\"?"), ("这是什么？", "这是什么？"),
       ("**New question:** What is it?", "What is it?"), ("**What is it?**", "What is it?"),
       ("Given question: What?", "What?"),
       ("**Question**: *What?*", "What?"), ("New question:\n\nWhat is it?", "What is it?"),
@@ -134,12 +134,12 @@ struct ProposalCleaningTests {
     }
     #expect(reason("") == .empty)
     #expect(reason(" \n ") == .empty)
-    #expect(reason("\"\"") == .empty)
-    #expect(reason("Question:") == .empty)
-    #expect(reason("What?\nA dog.") == .form("more than one line"))
-    #expect(reason("?!") == .form("no letter or digit"))
-    #expect(reason(String(repeating: "a", count: 21)) == .form("longer than 20 characters"))
-    #expect(reason(String(repeating: "a", count: 20)) == nil)
+    for reply in ["\"\"", "Question:", "?!", "A dog."] {
+      #expect(reason(reply) == .form("not a question"))
+    }
+    #expect(reason("I can't help you.") == .form("a refusal"))
+    #expect(reason(String(repeating: "a", count: 20) + "?") == .form("longer than 20 characters"))
+    #expect(reason(String(repeating: "a", count: 19) + "?") == nil)
   }
 }
 

@@ -9,7 +9,7 @@ struct BootstrappingTests {
   func filtered() throws {
     let texts: [(image: UInt64, text: String?, isTruncated: Bool)] = [
       (1, "Question: \"What is on the sign?\"", false), (1, "What is on the red sign?", false),
-      (2, "What is on the sign?", false), (2, " ", false), (2, "Why?\nBecause.", false),
+      (2, "What is on the sign?", false), (2, " ", false), (2, "A sign.", false),
       (2, "How many of the", true), (2, nil, false),
     ]
     let replies = texts.map {
@@ -22,16 +22,16 @@ struct BootstrappingTests {
       try admitFirstInstructions(replies, method: method, prompts: PromptSet()).map(\.description)
         == [
           "What is on the sign?", #"near-duplicate: "What is on the red sign?""#,
-          "What is on the sign?", #"empty: " ""#, #"more than one line: "Why?\nBecause.""#,
-          #"truncated at max_new_tokens.instruction: "How many of the""#, "no reply",
+          "What is on the sign?", #"empty: " ""#, #"not a question: "A sign.""#,
+          #"truncated: "How many of the""#, "no reply",
         ])
   }
 
   @Test(
     "are rejected if they quote the prompt, but not if they share some of its words",
     arguments: [
-      ("A. things, their number, place, colour or actions", false),
-      ("It must be possible to answer it from the picture.", false),
+      ("things, their number, place, colour or actions?", false),
+      ("It must be possible to answer it from the picture?", false),
       ("What can be seen?", true), ("Name the things, their number and their colour.", true),
       ("List the things, their number, place, colour or actions near the red car.", true),
     ])

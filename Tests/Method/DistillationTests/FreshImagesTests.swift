@@ -8,7 +8,7 @@ struct FreshImagesTests {
   private var pools: Pools {
     var drafts = (0..<20).map { number in
       InstructionDraft(
-        images: [imageDigest(UInt64(number / 2))], text: "Q\(number)", type: .conversation,
+        images: [imageDigest(UInt64(number / 2))], text: "Why \(number)?", type: .conversation,
         lineage: .imported(record: "r", turn: number))
     }
     drafts.append(

@@ -73,40 +73,6 @@ struct SelectionTests {
   }
 }
 
-@Suite("Early stopping")
-struct EarlyStoppingTests {
-  /// - Parameter correct: the items that each iteration's student gets right.
-  private func scores(of items: Int, _ correct: Range<Int>...) -> [EvaluationScore] {
-    zip(1..., correct).map { iteration, range in
-      var score = EvaluationScore(
-        subject: "student", set: 0, iteration: iteration, items: items, correct: range.count,
-        categories: [])
-      score.credits = (0..<items).map { range.contains($0) ? 100 : 0 }
-      return score
-    }
-  }
-
-  @Test("keeps the later student unless it is significantly worse")
-  func best() {
-    #expect(scores(of: 318, 0..<250, 20..<270).bestIteration(on: 0) == 2)
-    #expect(scores(of: 318, 0..<250, 20..<266).bestIteration(on: 0) == 2)
-    #expect(scores(of: 318, 0..<250, 20..<255).bestIteration(on: 0) == 1)
-  }
-
-  @Test("continues after one poor iteration, and while noise could hide a gain")
-  func noise() {
-    #expect(!scores(of: 318, 0..<250, 0..<100).hasPlateaued(in: 2, on: 0))
-    #expect(!scores(of: 318, 0..<250, 20..<270, 25..<275).hasPlateaued(in: 3, on: 0))
-    #expect(!scores(of: 20, 0..<15, 0..<15, 0..<15).hasPlateaued(in: 3, on: 0))
-  }
-
-  @Test("stops when two iterations are shown to have gained less than two points")
-  func plateau() {
-    #expect(scores(of: 1_000, 0..<900, 10..<912, 12..<915).hasPlateaued(in: 3, on: 0))
-    #expect(!scores(of: 1_000, 0..<900, 10..<912, 12..<932).hasPlateaued(in: 3, on: 0))
-  }
-}
-
 @Suite("The built-in system prompt")
 struct SystemPromptTests {
   @Test("is not sent to a model that has its own template")

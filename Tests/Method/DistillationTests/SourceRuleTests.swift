@@ -12,7 +12,7 @@ struct SourceRuleTests {
     var pools = Pools(imported: (1...10).map { draft("given\($0)") })
     var method = Method(minNewInstructions: minNewInstructions)
     method.sources = rule
-    let proposals = pools.cache.map { Proposal(from: $0.id, reply: "written\($0.id.number)") }
+    let proposals = pools.cache.map { Proposal(from: $0.id, reply: "written\($0.id.number)?") }
     _ = admit(proposals, to: &pools, iteration: 1, method: method)
 
     var assessments: [InstructionID: Assessment] = [:]

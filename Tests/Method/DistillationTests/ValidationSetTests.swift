@@ -54,23 +54,4 @@ struct ValidationSetTests {
     let fewShot = (0..<40).map { question("Q", about: [100, $0]) }
     #expect(validation(5, of: fewShot, seed: 1).count == 5)
   }
-
-  @Test("selects the student's best iteration, and the latest in a tie")
-  func best() {
-    func score(_ iteration: Int, _ correct: Int, set: Int = 1, of subject: String = "student")
-      -> EvaluationScore
-    {
-      var score = EvaluationScore(
-        subject: subject, set: set, iteration: iteration, items: 90, correct: 10 * correct,
-        categories: [])
-      score.credits = (0..<score.items).map { $0 < score.correct ? 100 : 0 }
-      return score
-    }
-    let scores = [
-      score(0, 9), score(1, 4), score(2, 6), score(3, 6), score(4, 5), score(4, 8, set: 0),
-      score(1, 7, of: "student-blind"),
-    ]
-    #expect(scores.bestIteration(on: 1) == 3)
-    #expect(scores.prefix(1).bestIteration(on: 1) == nil)
-  }
 }

@@ -8,6 +8,7 @@ struct GradesTests {
   private func credit(_ reply: String, _ expected: ExpectedAnswer) -> Double? {
     switch grade(reply, for: expected) {
     case .credit(let value): value
+    case .undecided: 0
     case .unreadable: nil
     }
   }
@@ -19,7 +20,7 @@ struct GradesTests {
     #expect(credit("A Dog.", .exact("dog")) == 1)
     #expect(credit("two", .exact("2")) == 1)
     #expect(credit("", .exact("dog")) == 0)
-    #expect(credit("dogs", .exact("dog")) == 0)
+    #expect(credit("dogs", .exact("dog")) == 1)
     #expect(credit("35", .exact("3.5")) == 0)
     for reply in ["**Blue**", "\\boxed{blue}", "**Answer:** blue", "The answer is blue.", "ｂｌｕｅ"] {
       #expect(credit(reply, .exact("blue")) == 1, "\(reply)")
@@ -134,19 +135,35 @@ struct TallyTests {
     #expect(tally.recovered == 1 && tally.unreadable == [2])
   }
 
-  @Test("has a Wilson interval, and two models are compared by their paired difference")
+  private func tally(correct: Range<Int>, questionsPerImage: Int) -> Tally {
+    let items = (0..<40).map {
+      EvaluationItem(
+        name: "\($0)", image: "\($0 / questionsPerImage).png", question: "How many cups are there?",
+        expected: .exact("3"), categories: [])
+    }
+    let replies = items.indices.map { correct.contains($0) ? "I see three cups." : "I see 4 cups." }
+    return Tally(replies, to: items)
+  }
+
+  @Test("has an interval that allows for the questions about one image")
   func intervals() throws {
-    // Computed by hand for 8 of 10.
-    let interval = try #require(confidenceInterval(correct: 8, of: 10))
-    #expect(abs(interval.lowerBound - 0.4902) < 1e-4 && abs(interval.upperBound - 0.9433) < 1e-4)
-    #expect(confidenceInterval(correct: 0, of: 0) == nil)
-    #expect(abs(confidenceInterval(correct: 0, of: 5)?.lowerBound ?? 1) < 1e-12)
-    let first: [Double?] = [1, 0, 0, 1, nil]
-    let second: [Double?] = [1, 1, 1, 1, 1]
-    let (mean, margin) = try #require(pairedDifference(first, second))
-    #expect(mean == 0.5)
-    // Variance of 0, 1, 1, 0 is 1/3.
-    #expect(abs(margin - 1.959964 * (1.0 / 12).squareRoot()) < 1e-12)
-    #expect(pairedDifference([1], [1]) == nil)
+    // That of Clopper and Pearson for 8 of 10.
+    let accuracy = try #require(tally(correct: 0..<32, questionsPerImage: 4).accuracy)
+    #expect(abs(accuracy.lower - 0.4439) < 1e-4 && abs(accuracy.upper - 0.9748) < 1e-4)
+    for (questionsPerImage, isClear) in [(1, true), (4, false)] {
+      let better = tally(correct: 0..<32, questionsPerImage: questionsPerImage)
+      let worse = tally(correct: 0..<24, questionsPerImage: questionsPerImage)
+      let gain = try #require(better.gain(over: worse))
+      #expect(gain.value == 0.2 && (gain.lower > 0) == isClear)
+    }
+  }
+
+  @Test("counts the replies that only a reader could grade")
+  func undecided() {
+    let item = EvaluationItem(
+      name: "1", image: nil, question: "Why is the street wet?",
+      expected: .exact("It has probably rained, since people carry umbrellas."), categories: [])
+    let tally = Tally(["The umbrellas suggest recent rain."], to: [item])
+    #expect(tally.undecided == 1 && tally.all.credit == 0)
   }
 }

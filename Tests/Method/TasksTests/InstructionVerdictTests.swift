@@ -1,4 +1,5 @@
 import ComdDomain
+import ComdEvaluation
 import ComdTasks
 import Testing
 
@@ -57,10 +58,51 @@ struct InstructionVerdictTests {
   @Test("does not take the questions about one image as independent")
   func grouped() throws {
     let asked = (0..<20).flatMap { (number: UInt64) in
-      questions(1, "color", [1, 0], images: [Digest(words: (number % 2, 0, 0, 0))])
+      questions(1, "color", [1, 0], images: [Digest(words: (number % 2, 0, 0, 0))]).map {
+        question in
+        var grouped = question
+        grouped.group = Int(number % 2)
+        return grouped
+      }
     }
     let verdict = try verdict(asked)
     #expect(verdict.images == 2 && !verdict.overall.isWorse)
+  }
+
+  @Test("widens its intervals if the saved student is the best of several")
+  func selection() throws {
+    let asked = questions(12, "color", [0, 1, 0, 0]) + questions(8, "color", [0, 0, 0, 0])
+    let alone = try verdict(asked).overall.after
+    let selected = try verdict(asked, requests: [0, 1, 2, 3]).overall.after
+    #expect(selected.lower < alone.lower - 0.03 && selected.upper > alone.upper + 0.03)
+  }
+
+  private func answered(_ count: Int, after: InstructionVerdict.Answer)
+    -> [InstructionVerdict.Question]
+  {
+    let answers = [InstructionVerdict.Answer("no", agreement: 0), after]
+    return Array(
+      repeating: .init(text: "?", images: [], skill: "", teacher: "", answers: answers),
+      count: count)
+  }
+
+  @Test("lets unmeasured answers decide nothing")
+  func unmeasured() throws {
+    let verdict = try verdict(
+      answered(90, after: .init("?", match: .undecided))
+        + answered(10, after: .init("", match: .same)))
+    #expect(verdict.unmeasuredAnswers == 90 && verdict.failures.isEmpty)
+    #expect(verdict.overall.after.value == 0.1 && verdict.overall.after.upper == 1)
+  }
+
+  @Test("lets a judged sample stand for the answers that need the judge, and for no others")
+  func sample() throws {
+    let verdict = try verdict(
+      answered(50, after: .init("", match: .different))
+        + answered(10, after: .init("", agreement: 1, gradedBy: .judge))
+        + answered(40, after: .init("?", match: .undecided)))
+    // 100 independent answers would give an interval of 40 to 60 %.
+    #expect(verdict.overall.after.value == 0.5 && verdict.overall.after.lower < 0.35)
   }
 
   @Test("reports all but the 20 most frequent skills together")

@@ -1,3 +1,4 @@
+import ComdEvaluation
 import Foundation
 import ComdModelTypes
 import TestSupport

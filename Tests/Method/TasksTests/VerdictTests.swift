@@ -223,11 +223,24 @@ struct VerdictTests {
       (
         "A tall man in a worn coat walks past a small bakery, carrying two heavy bags through falling snow",
         "A tall man in a worn coat strolls past a small bakery, carrying two heavy bags through falling snow",
-        true
+        false
       ),
     ])
   func meaning(teacher: String, student: String, agrees: Bool) {
     #expect(ImageTask(prompt: "?", answer: .text).agree(teacher, student) == agrees)
+  }
+
+  @Test("does not reject a student for descriptions that only a reader could compare")
+  func undecided() {
+    let teacher = "A tall man in a worn coat walks past a small bakery."
+    func verdict(prompt: String) -> Verdict {
+      let answers = rows(50, teacher: teacher, student: "Somebody strolls by a shop selling bread.")
+      return Verdict(ImageTask(prompt: prompt, answer: .text), answers, training: [])
+    }
+    let described = verdict(prompt: "Describe the image.")
+    #expect(described.outcome == .unknown && described.agreement.student.count == 0)
+    #expect(described.cautions.contains { $0.hasPrefix("50 of the student's 50 answers were not") })
+    #expect(verdict(prompt: "Transcribe the text.").outcome == .notGoodEnough)
   }
 
   @Test("forgives no word of a template, however long that is and however many there are")

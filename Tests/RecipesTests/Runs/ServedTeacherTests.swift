@@ -1,5 +1,8 @@
 import ClusterFixtures
 import Foundation
+import ComdDistillation
+import ComdDomain
+import ComdLocks
 import Logging
 import ComdSettings
 import ComdStore
@@ -11,13 +14,13 @@ import ComdTransport
 @testable import ComdRecipes
 
 /// A cluster whose teacher is an endpoint that costs 7 per answer.
-private func cluster(_ server: ScriptedServer) throws -> TinyCluster {
+private func cluster(_ server: ScriptedServer, concurrency: Int = 1) throws -> TinyCluster {
   let cluster = try TinyCluster()
   let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
     .replacing(
       "{ path: teacher, chat_template: plain, precision: f32 }",
       with: """
-        { endpoint: "\(server.url)", model: m, max_concurrency: 1, \
+        { endpoint: "\(server.url)", model: m, max_concurrency: \(concurrency), \
         price: { input: 1e6, output: 0 } }
         """
     )
@@ -66,6 +69,53 @@ struct ServedTeacherTests {
     _ = try await further.value
     #expect(Set(server.questions).count == 12 && server.questions.count == 12)
     #expect(state(cluster) == .stopped)
+  }
+
+  @Test("retries its quarantined jobs when it resumes")
+  func retried() async throws {
+    // The first answer is followed by failures, of which the 11th aborts the run.
+    let isRepaired = Mutex(false)
+    let server = try ScriptedServer { number, body in
+      let fails = number > 3 && !body.contains("Hello") && !isRepaired.withLock { $0 }
+      return fails ? .json("{}", status: 400) : .json(completion("3"))
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    let error = await #expect(throws: Aborted.self) { try await run(cluster, budget: 1000) }
+    #expect(error?.description.contains("11 of 12 jobs were quarantined") == true)
+
+    isRepaired.withLock { $0 = true }
+    let resumed = Task { try await run(cluster, budget: 1000) }
+    let store = try RunStore(reading: cluster.folder + "/run")
+    while try store.results(of: .teacherAnswers).count < 12 {
+      try await Task.sleep(for: .milliseconds(20))
+    }
+    resumed.cancel()
+    _ = try await resumed.value
+    #expect(try store.events(ofKind: HistoryEvent.quarantine).isEmpty)
+  }
+
+  @Test("does not take its endpoint for broken if it resumes with the requests that always fail")
+  func stillFailing() async throws {
+    let answered = Mutex<String?>(nil)
+    let isResumed = Mutex(false)
+    let server = try ScriptedServer { _, body in
+      if body.contains("Hello") { return .json(completion("3")) }
+      let isFirst = answered.withLock { first in
+        first = first ?? body
+        return first == body
+      }
+      if isFirst { return .json(completion("3")) }
+      return .json("{}", status: isResumed.withLock { $0 } ? 500 : 400)
+    }
+    defer { server.close() }
+    let cluster = try cluster(server, concurrency: 8)
+    defer { cluster.remove() }
+    await #expect(throws: Aborted.self) { try await run(cluster, budget: 1000) }
+    isResumed.withLock { $0 = true }
+    let error = await #expect(throws: Aborted.self) { try await run(cluster, budget: 1000) }
+    #expect(error?.description.contains("raise `data.max_invalid_fraction`") == true)
   }
 
   private func state(_ cluster: TinyCluster) -> OfflineState {

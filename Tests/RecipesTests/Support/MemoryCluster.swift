@@ -16,6 +16,9 @@ struct Workers: Sendable {
   /// Decides which jobs end next, and how many at once. Nil ends them one by one, in order.
   var seed: UInt64? = 1
   var fault: Fault?
+  /// How many jobs of other roles than the student are computed in all starts. Further ones are
+  /// declined.
+  var limit: Int?
 }
 
 /// A faulty worker, which gives one wrong result for each job array that it is meant for.
@@ -159,7 +162,11 @@ actor MemoryCluster: Cluster {
     guard !unfinished.isEmpty else { throw Deadlock(phase: phase) }
     var changes: [Change] = []
     var outcomes: [Digest: JobOutcome] = [:]
-    let jobs = try takeNextJobs().map { job in
+    let jobs: [EndedJob] = try takeNextJobs().map { job in
+      if outcomes[job.address] == nil, let limit = try reachedLimit(of: job) {
+        changes.append(.discarded(job.id))
+        return EndedJob(job, nil, declinedAt: limit)
+      }
       let outcome = try end(job, reusing: outcomes[job.address], &changes)
       outcomes[job.address] = outcome
       return EndedJob(job, outcome)
@@ -209,6 +216,15 @@ actor MemoryCluster: Cluster {
   /// The recipe waits although no job is unfinished.
   struct Deadlock: Error {
     var phase: RunPhase
+  }
+
+  /// Nil if the job may be computed, or need not be.
+  private func reachedLimit(of job: Job) throws -> ReachedLimit? {
+    guard let limit = workers.limit, job.role != .student,
+      try store.ledger.known([job.address]).isEmpty
+    else { return nil }
+    let sent = history.events.computed.count { $0.job.role != .student }
+    return sent < limit ? nil : .requests(sent: sent, limit: limit)
   }
 
   private func takeNextJobs() -> [Job] {

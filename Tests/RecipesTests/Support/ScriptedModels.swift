@@ -45,7 +45,7 @@ extension Job {
     return result
   }
 
-  private var imageName: String { "thing" + (request.image?.hex.prefix(6) ?? "") }
+  var imageName: String { madeUpWord("thing", (request.image?.words.0 ?? 0) % 100_000_000) }
 
   /// From -1 to 1, and the same for every request about an image.
   private var hiddenValue: Double {
@@ -60,19 +60,26 @@ extension Job {
   }
 
   private func plausibleText(_ random: inout SeededRandom) -> String {
-    let words = (0..<2).map { _ in "word\(random.below(100_000))" }.joined(separator: " ")
+    let words = (0..<2).map { _ in madeUpWord("word", random.below(100_000)) }
+      .joined(separator: " ")
     if role == .judge { return fairScores.description }
     if text.contains("yes or no") { return random.below(2) == 0 ? "yes" : "no" }
     if role == .augmentor, text.contains("numbered list") {
       let sources = text.split(separator: "\n").count { $0.first?.isNumber == true }
       let items = (1...sources).map {
-        "\($0). Where word\(random.below(100_000)) word\(random.below(100_000))?"
+        "\($0). What word\(random.below(100_000)) word\(random.below(100_000))?"
       }
       return items.joined(separator: "\n")
     }
     if text.contains("Write one question") { return "Where \(words)?" }
     return role == .teacher || random.below(3) == 0 ? "\(imageName) \(words)" : words
   }
+}
+
+/// A word without digits, which would be read as numbers.
+private func madeUpWord(_ stem: String, _ number: some BinaryInteger) -> String {
+  let letters = Array("bcfhjkmpqz")
+  return stem + String(number).compactMap(\.wholeNumberValue).map { letters[$0] }
 }
 
 extension GenerationResult {
@@ -106,6 +113,7 @@ extension Job {
   /// A reply that makes every instruction difficult and every proposal new. The judge is always
   /// right, and no two other replies have a word in common.
   var distinctText: String {
+    if role == .augmentor { return "word\(address.hex.prefix(12))?" }
     guard role == .judge else { return "word" + address.hex.prefix(12) }
     let order = judgment?.order ?? PresentationOrder(rawValue: label.index % 2)
     return order == .teacherFirst ? "9 2" : "2 9"

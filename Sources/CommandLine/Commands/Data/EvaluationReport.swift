@@ -40,6 +40,11 @@ struct ScoredAnswers {
         "comd's parser read \(tally.recovered) replies that VLMEvalKit would pass to a judge "
           + "model; without either, the accuracy is \(percent(tally.exactMatching.accuracy))")
     }
+    if tally.undecided > 0 {
+      notes.append(
+        "\(tally.undecided) of the replies could not be measured. They count as incorrect, "
+          + "because only a reader could tell whether they agree with the answer")
+    }
     if items.contains(where: { $0.rotationOf != nil }) {
       notes.append(
         "a question is correct only if all rotations of its choices are; counted separately, "
@@ -66,6 +71,8 @@ struct EvaluationFacts: Encodable {
   /// The 95 % interval of the accuracy.
   var interval: [Double]
   var unreadable: Int
+  /// The replies that only a reader could grade, which count as incorrect.
+  var undecided: Int
   var byCategory: [String: Double]
   var f1: Double?
   var saysYes: Double?
@@ -90,8 +97,8 @@ struct EvaluationFacts: Encodable {
     items = row.tally.all.items
     correct = row.tally.all.credit
     accuracy = row.tally.all.accuracy
-    let interval = confidenceInterval(correct: correct, of: items)
-    self.interval = interval.map { [$0.lowerBound, $0.upperBound] } ?? []
+    interval = row.tally.accuracy.map { [$0.lower, $0.upper] } ?? []
+    undecided = row.tally.undecided
     unreadable = row.tally.unreadable.count
     byCategory = row.tally.categories.mapValues(\.accuracy)
     f1 = row.yesNo?.f1
@@ -149,10 +156,9 @@ private func scoreTable(_ rows: [ScoredAnswers]) -> String {
     header + (isYesNo ? ["F1", "says yes", "both of a pair"] : []),
     rows.map { row in
       let all = row.tally.all
-      let interval = confidenceInterval(correct: all.credit, of: all.items)
       return [
         row.model, row.source.rawValue, percent(all.accuracy),
-        interval.map { "\(percent($0.lowerBound)) – \(percent($0.upperBound))" } ?? "–",
+        row.tally.accuracy.map { "\(percent($0.lower)) – \(percent($0.upper))" } ?? "–",
         "\(row.tally.unreadable.count)",
       ] + (isYesNo ? [row.yesNo?.f1, row.yesNo?.yes, row.yesNo?.pairs].map(percent) : [])
     })
@@ -163,21 +169,15 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
   guard let first = rows.first else { return nil }
   let lines = rows.filter { $0.model != first.model }.compactMap { row -> [String]? in
     guard let base = rows.first(where: { $0.model == first.model && $0.source == row.source }),
-      let difference = pairedDifference(base.tally.credits, row.tally.credits)
+      let gain = row.tally.gain(over: base.tally)
     else { return nil }
-    // Equal credits do not make the margin 0: it is at least that of Tango's score interval.
-    let items = Double(zip(base.tally.credits, row.tally.credits).count { $0 != nil && $1 != nil })
-    let mean = difference.mean
-    let zSquared = 3.8415
-    let margin = max(difference.margin, zSquared / (items + zSquared))
-    let direction = mean > 0 ? "better" : "worse"
-    let finding = abs(mean) > margin ? direction : "no clear difference"
-    return [
-      label(row), String(format: "%+.1f ± %.1f %%", 100 * mean, 100 * margin), finding,
-    ]
+    let finding = gain.lower > 0 ? "better" : gain.upper < 0 ? "worse" : "no clear difference"
+    let points = String(
+      format: "%+.1f (%+.1f to %+.1f)", 100 * gain.value, 100 * gain.lower, 100 * gain.upper)
+    return [label(row), points, finding]
   }
   return lines.isEmpty
-    ? nil : textTable(["against \(first.model)", "difference", "at 95 %"], lines)
+    ? nil : textTable(["against \(first.model)", "difference in points", "at 95 %"], lines)
 }
 
 private func unreadableText(_ row: ScoredAnswers, _ items: [EvaluationItem]) -> String? {

@@ -13,6 +13,10 @@ import ComdTasks
 /// other one is a line of `comd predict` whose `image` is the request's id, or else
 /// `{"image": "7", "error": "…"}`. Replies come in any order.
 ///
+/// `{"id": "8", "compare_bytes": 12}` is followed by a JSON array of two texts, an answer and its
+/// label. The reply says whether they agree, as in a run's verdict: `{"image": "8", "agrees": true,
+/// "fields": {…}}`.
+///
 /// It returns when standard input is closed.
 func serveStandardStreams(_ predictor: Predictor) async throws {
   func reply(_ value: JSONValue) {
@@ -44,11 +48,13 @@ func serveStandardStreams(_ predictor: Predictor) async throws {
         defer { room.signal() }
         let result: Result<Prediction, ComdError>
         do {
-          result =
-            switch request.image {
-            case .file(let path): try await predictor.predict(file: path)
-            case .bytes(let data): try await predictor.predict(InputImage(data, name: "the image"))
-            }
+          switch request.content {
+          case .file(let path): result = try await predictor.predict(file: path)
+          case .bytes(let data):
+            result = try await predictor.predict(InputImage(data, name: "the image"))
+          case .comparison(let answer, let label):
+            return reply(comparison(of: answer, with: label, id: request.id, predictor.task))
+          }
         } catch {
           // The group does not end while the loop waits for input.
           inbox.finish(throwing: error)
@@ -64,13 +70,26 @@ func serveStandardStreams(_ predictor: Predictor) async throws {
   }
 }
 
+private func comparison(of answer: String, with label: String, id: String, _ task: ImageTask)
+  -> JSONValue
+{
+  // A label may write the same document in another way, such as 2.0 for 2.
+  let reference = task.canonical(label) ?? label
+  let fields = task.agreementByField(answer, reference).map { ($0, JSONValue.bool($1)) }
+  return .members([
+    ("image", .string(id)), ("agrees", .bool(task.agree(answer, reference))),
+    ("fields", .members(fields)),
+  ])
+}
+
 private struct StreamRequest {
-  enum Image {
+  enum Content {
     case file(String)
     case bytes([UInt8])
+    case comparison(answer: String, label: String)
   }
   var id: String
-  var image: Image
+  var content: Content
 }
 
 /// Reads requests, blocking.
@@ -79,6 +98,12 @@ private struct StandardInput {
     var id: String
     var path: String?
     var bytes: Int?
+    var compareBytes: Int?
+
+    enum CodingKeys: String, CodingKey {
+      case id, path, bytes
+      case compareBytes = "compare_bytes"
+    }
   }
 
   private static let headerBytesMax = 64 << 10
@@ -93,18 +118,30 @@ private struct StandardInput {
     let line = Data(buffer.prefix { $0 != newline })
     buffer.removeFirst(min(buffer.count, line.count + 1))
     let header = try? JSONDecoder().decode(Header.self, from: line)
-    switch (header?.id, header?.path, header?.bytes) {
-    case (let id?, let path?, nil): return StreamRequest(id: id, image: .file(path))
-    case (let id?, nil, let count?) where (0...Self.imageBytesMax).contains(count):
-      while buffer.count < count {
-        guard fill() else { throw ComdError.invalidInput("standard input ends within an image") }
+    let sizes = 0...Self.imageBytesMax
+    switch (header?.id, header?.path, header?.bytes, header?.compareBytes) {
+    case (let id?, let path?, nil, nil): return StreamRequest(id: id, content: .file(path))
+    case (let id?, nil, let count?, nil) where sizes.contains(count):
+      return StreamRequest(id: id, content: .bytes(try take(count)))
+    case (let id?, nil, nil, let count?) where sizes.contains(count):
+      let json = Data(String(decoding: try take(count), as: UTF8.self).utf8)
+      guard let texts = try? JSONDecoder().decode([String].self, from: json), texts.count == 2
+      else {
+        throw ComdError.invalidInput("standard input: expected a JSON array of two texts")
       }
-      defer { buffer = Array(buffer[count...]) }
-      return StreamRequest(id: id, image: .bytes(Array(buffer[..<count])))
+      return StreamRequest(id: id, content: .comparison(answer: texts[0], label: texts[1]))
     default:
       throw ComdError.invalidInput(
         "standard input: expected a line of JSON with `id`, and `path` or `bytes` (at most 1 GiB)")
     }
+  }
+
+  private mutating func take(_ count: Int) throws -> [UInt8] {
+    while buffer.count < count {
+      guard fill() else { throw ComdError.invalidInput("standard input ends within an image") }
+    }
+    defer { buffer = Array(buffer[count...]) }
+    return Array(buffer[..<count])
   }
 
   private mutating func fill() -> Bool {

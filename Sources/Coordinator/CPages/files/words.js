@@ -59,6 +59,7 @@ const descriptions = {
   selecting: "Selecting the candidates on which the student is least sure",
   "judge-check": "Testing the judge on pairs whose better answer is known",
   assessing: "Generating the student's answers and judging them against the teacher's",
+  judging: "Judging the validation answers that are too long to be compared directly",
   augmenting: "Generating new instructions that target the student's weaknesses",
 }
 export const phaseDescription = phase => descriptions[phase.split(" ")[0]] ?? phase

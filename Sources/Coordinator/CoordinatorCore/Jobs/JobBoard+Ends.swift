@@ -199,6 +199,17 @@ extension JobBoard {
     for follower in entry.followers { quarantine(follower, .sameRequest(as: id), &effects) }
   }
 
+  /// Ends a job whose request a limit does not allow, and all that have the same request. They are
+  /// discarded, so a recipe that asks again gets new jobs.
+  mutating func decline(_ id: JobID, at limit: ReachedLimit, _ effects: inout Effects) {
+    guard let entry = entries[id] else { return }
+    if case .quarantined = entry.state { return }
+    effects.persist(.discarded(id))
+    finish(id)
+    effects.settled.append(EndedJob(entry.job, nil, declinedAt: limit))
+    for follower in entry.followers { decline(follower, at: limit, &effects) }
+  }
+
   /// Ends the jobs that are still unfinished, because the recipe no longer needs them.
   mutating func discardUnfinished(_ effects: inout Effects) {
     guard !isSettled else { return }

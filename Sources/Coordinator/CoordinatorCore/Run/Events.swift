@@ -29,6 +29,9 @@ public enum Event: Hashable, Sendable {
   /// are checked only when an event arrives.
   case tick
   case command(Command)
+  /// A limit does not allow the requests of these jobs. That is no failure: the jobs are discarded,
+  /// and delivered without a result.
+  case declined([JobID], ReachedLimit)
 
   // From the store.
 
@@ -83,19 +86,22 @@ public struct JobOutlook: Hashable, Sendable {
   var toCome: Int { unsubmitted + dependent }
 }
 
-/// A job that has got its result, or was quarantined.
+/// A job that has got its result, or was quarantined or declined.
 public struct EndedJob: Hashable, Sendable {
   public var id: JobID
   public var label: JobLabel
   public var address: Digest
-  /// Nil if the job was quarantined.
+  /// Nil if the job was quarantined or declined.
   public var outcome: JobOutcome?
+  /// Nil unless the job was declined.
+  public var limit: ReachedLimit?
 
-  public init(_ job: Job, _ outcome: JobOutcome?) {
+  public init(_ job: Job, _ outcome: JobOutcome?, declinedAt limit: ReachedLimit? = nil) {
     id = job.id
     label = job.label
     address = job.address
     self.outcome = outcome
+    self.limit = limit
   }
 }
 

@@ -70,10 +70,11 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
         + "error and rerun the command to resume"
     case .tooManyQuarantined(let summary, let jobs, let allowed):
       "\(summary.phase.title): \(summary.quarantined) of \(jobs) jobs were quarantined; at most "
-        + "\(allowed) are allowed. " + list(summary.firstQuarantined, of: summary.quarantined)
+        + "\(allowed) are allowed. \(retryAdvice)To continue without them, raise "
+        + "`data.max_invalid_fraction`. " + list(summary.firstQuarantined, of: summary.quarantined)
     case .noUsableResults(let summary, let advice):
       "\(summary.phase.title) has no usable results: \(summary.quarantined) of \(summary.ended) "
-        + "jobs were quarantined. " + advice
+        + "jobs were quarantined. \(summary.quarantined > 0 ? retryAdvice : "")\(advice)"
         + list(summary.firstQuarantined, of: summary.quarantined)
     }
   }
@@ -97,6 +98,8 @@ public enum Trouble: Hashable, Sendable, CustomStringConvertible {
     }
   }
 }
+
+private let retryAdvice = "Fix the error and rerun the command to retry them. "
 
 private func workers(_ count: Int) -> String { count == 1 ? "1 worker" : "\(count) workers" }
 

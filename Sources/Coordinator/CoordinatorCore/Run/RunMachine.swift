@@ -77,6 +77,9 @@ public struct RunMachine: Sendable {
         settled: scheduler.board.counts.settled, computed: scheduler.board.counts.accepted,
         arrays: outlook.activeArrays, at: now)
     case .command(let command): perform(command, &effects)
+    case .declined(let jobs, let limit):
+      for job in jobs { scheduler.board.decline(job, at: limit, &effects) }
+      scheduler.offerJobsToAll()
     case .lookedUp(let asked, let found): scheduler.board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Endpoints may return different answers to the same request.

@@ -5,7 +5,7 @@ import ComdStore
 /// Sends requests to a cluster a window at a time, and returns their replies as they arrive.
 ///
 /// A request whose job is already stored is not sent again: its stored outcome is returned, or the
-/// running job is awaited.
+/// running job is awaited. A request that a limit declines has no reply.
 package final class RequestStream {
   package struct Reply {
     package var label: JobLabel
@@ -16,8 +16,14 @@ package final class RequestStream {
   /// How many more requests the recipe expects to add. The status counts them as waiting.
   package var dependent = 0
 
+  /// The limit that has declined requests; nil if none has.
+  private(set) var limit: ReachedLimit?
+  /// How many requests were declined or quarantined.
+  private(set) var missing = 0
+
   private let context: RunContext
   private let toleratesFailures: Bool
+  private let maxMissing: Int
   private let lists: [Requests]
   /// For each list, the positions of the requests that are not built yet.
   private var unsent: [ArraySlice<Int>]
@@ -37,12 +43,18 @@ package final class RequestStream {
   /// Requests run concurrently, so the first replies show the latency and not the throughput.
   private static let repliesForThroughput = 16
 
-  /// - Parameter stage: its total also counts the requests that ended before a restart.
-  init(_ lists: [Requests], as stage: Stage, in context: RunContext, toleratesFailures: Bool) {
+  /// - Parameters:
+  ///   - stage: its total also counts the requests that ended before a restart.
+  ///   - maxMissing: see `RunContext.ask`.
+  init(
+    _ lists: [Requests], as stage: Stage, in context: RunContext, toleratesFailures: Bool,
+    maxMissing: Int
+  ) {
     self.stage = stage
     self.lists = lists
     self.context = context
     self.toleratesFailures = toleratesFailures
+    self.maxMissing = maxMissing
     unsent = lists.map { $0.positions[...] }
     for list in lists where !list.isEmpty {
       unanswered[list.array.name, default: 0] += list.positions.count
@@ -58,7 +70,8 @@ package final class RequestStream {
 
   /// Returns another reply; nil when every request has had its own.
   ///
-  /// - Throws: as `Cluster` does.
+  /// - Throws: as `Cluster` does; `Budget.End.limit` after the last reply, if too many are missing
+  ///   at a limit.
   package func next() async throws -> Reply? {
     do {
       while replies.isEmpty {
@@ -69,6 +82,7 @@ package final class RequestStream {
         if !awaited.isEmpty {
           receive(try await context.cluster.endedJobs())
         } else if unsentCount == 0 {
+          if let limit, missing > maxMissing { throw Budget.End.limit(limit) }
           return nil
         }
       }
@@ -76,12 +90,17 @@ package final class RequestStream {
       throw RunFailure.tooManyQuarantined(summary.naming(lists), jobs: jobs, allowed: allowed)
     }
     let reply = replies.removeFirst()
-    if let count = unanswered[reply.label.array.name] {
-      unanswered[reply.label.array.name] = count > 1 ? count - 1 : nil
-    } else if let count = followUps[reply.label.index] {
-      followUps[reply.label.index] = count > 1 ? count - 1 : nil
-    }
+    countAsEnded(reply.label, hasResult: reply.result != nil)
     return reply
+  }
+
+  private func countAsEnded(_ label: JobLabel, hasResult: Bool) {
+    if !hasResult { missing += 1 }
+    if let count = unanswered[label.array.name] {
+      unanswered[label.array.name] = count > 1 ? count - 1 : nil
+    } else if let count = followUps[label.index] {
+      followUps[label.index] = count > 1 ? count - 1 : nil
+    }
   }
 
   private func showProgress() {
@@ -160,6 +179,11 @@ package final class RequestStream {
     replies = []
     for job in jobs where awaited[job.label] == job.address {
       awaited[job.label] = nil
+      if let reached = job.limit {
+        limit = reached
+        countAsEnded(job.label, hasResult: false)
+        continue
+      }
       var reply = Reply(label: job.label)
       if case .success(let result) = job.outcome { reply.result = result }
       replies.append(reply)

@@ -36,6 +36,8 @@ package struct Requests {
     self.init(array, for: 0..<count, index: { $0 }, record: record, request: request)
   }
 
+  package var count: Int { positions.count }
+
   var isEmpty: Bool { positions.isEmpty }
 
   /// The requests whose indices pass a test.

@@ -75,7 +75,9 @@ package final class RunContext {
   /// - Parameter keepsJobs: false if the phase's inputs have changed since it was interrupted.
   package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
     progress.update { $0.stage = nil }
-    try await cluster.enter(phase, keepsJobs: keepsJobs)
+    let areOutdated = try store.value(RunStore.outdatedJobsFact) == true
+    try await cluster.enter(phase, keepsJobs: keepsJobs && !areOutdated)
+    if areOutdated { try store.setValue(RunStore.outdatedJobsFact, false) }
   }
 
   /// Stores rows for later phases and for reports. A phase that is interrupted and runs again may
@@ -89,38 +91,52 @@ package final class RunContext {
   // MARK: Requests
 
   /// Has the workers answer all of these requests, and waits for that. Afterwards,
-  /// `store.results(of:)` has the results by index; a request that was quarantined has none.
+  /// `store.results(of:)` has the results by index; a request that was quarantined, or that a limit
+  /// has declined, has none.
   ///
   /// - Parameters:
   ///   - stage: the title and the unit of the progress bar.
   ///   - toleratesFailures: whether any number of the requests may be quarantined.
+  ///   - maxMissing: how many requests may be without a result if a limit is reached. The default
+  ///     is none, or any number if failures are tolerated.
   ///   - followedBy: how many further requests the phase is expected to send.
   ///   - onResult: called with each result that was not there before, in any order.
+  /// - Returns: the limit that has declined some of the requests; nil if none has.
   /// - Throws: `RunFailure` if too many requests are quarantined, or all of them.
+  ///   `Budget.End.limit` if too many are missing at a limit.
+  @discardableResult
   package func ask(
     _ lists: [Requests], as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
-    followedBy dependent: Int = 0,
+    maxMissing: Int? = nil, followedBy dependent: Int = 0,
     onResult: (GenerationResult) async -> Void = { _ in }
-  ) async throws {
+  ) async throws -> ReachedLimit? {
     var stage = stage
     stage.total = lists.map(\.positions.count).reduce(0, +)
     let stream = RequestStream(
-      try lists.map(withoutEnded), as: stage, in: self, toleratesFailures: toleratesFailures)
+      try lists.map(withoutEnded), as: stage, in: self, toleratesFailures: toleratesFailures,
+      maxMissing: maxMissing ?? (toleratesFailures ? .max : 0))
     stream.dependent = dependent
     while let reply = try await stream.next() {
       if let result = reply.result { await onResult(result) }
     }
-    if !toleratesFailures { try await requireAnyResult(of: lists) }
+    if toleratesFailures { return stream.limit }
+    try await requireAnyResult(of: lists)
+    if let limit = stream.limit {
+      let consequence = "continues without \(stream.missing) answers"
+      await show(.warning("the run has reached \(limit.name), and \(consequence)"))
+    }
+    return stream.limit
   }
 
+  @discardableResult
   package func ask(
     _ list: Requests, as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
-    followedBy dependent: Int = 0,
+    maxMissing: Int? = nil, followedBy dependent: Int = 0,
     onResult: (GenerationResult) async -> Void = { _ in }
-  ) async throws {
+  ) async throws -> ReachedLimit? {
     try await ask(
-      [list], as: stage, toleratesFailures: toleratesFailures, followedBy: dependent,
-      onResult: onResult)
+      [list], as: stage, toleratesFailures: toleratesFailures, maxMissing: maxMissing,
+      followedBy: dependent, onResult: onResult)
   }
 
   /// Returns the replies to these requests as they arrive, so that a recipe can add requests that
@@ -128,7 +144,7 @@ package final class RunContext {
   package func stream(_ list: Requests, as stage: Stage = Stage("Answering")) -> RequestStream {
     var stage = stage
     stage.total = list.positions.count
-    return RequestStream([list], as: stage, in: self, toleratesFailures: false)
+    return RequestStream([list], as: stage, in: self, toleratesFailures: false, maxMissing: 0)
   }
 
   /// How the jobs of the current phase have ended, with the records that `lists` name for them.
@@ -179,4 +195,12 @@ package final class RunContext {
     }
     return try await cluster.train(plan).model
   }
+}
+
+extension RunStore {
+  fileprivate static let outdatedJobsFact = "outdated_jobs"
+
+  /// Has the resumed run discard the open jobs of its interrupted phase, because the settings that
+  /// their requests were built from have changed.
+  package func markJobsOutdated() throws { try setValue(Self.outdatedJobsFact, true) }
 }

@@ -113,11 +113,13 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   /// Accuracy, from 0 to 1.
   package struct Evaluation: Codable, Equatable, Sendable {
-    /// `student`, `student-blind` or `teacher`.
+    /// The raw value of an `EvaluationSubject`.
     package var subject: String
     /// The evaluation set's name.
     package var set: String
     package var items: Int?
+    /// How many independent questions the items are worth; absent if that is all of them.
+    package var effectiveItems: Double?
     package var accuracy: Double
     package var byCategory: [String: Double]?
     package var itemsByCategory: [String: Int]?

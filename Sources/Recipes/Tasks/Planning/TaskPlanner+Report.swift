@@ -7,9 +7,7 @@ import Logging
 
 // What a plan means for the user: whether it can work, and what the run will do.
 extension TaskPlanner {
-  /// With fewer training images than this, a run is refused.
-  private static let trainingImagesMin = 12
-  /// With fewer than this, it warns.
+  /// With fewer training images than this, a run warns.
   private static let fewTrainingImages = 100
 
   /// Fewer training steps than this are probably too few.
@@ -83,7 +81,7 @@ extension TaskPlanner {
       problem =
         "no class of the validation set has a training image, because the folders are classes: "
         + "remove --group-by folder"
-    } else if split.training.count < Self.trainingImagesMin {
+    } else if split.training.count < trainingExamplesMin {
       problem =
         "\(split.training.count) images for training are too few to learn from: "
         + remedy(for: split) + (split.candidates == nil ? "" : ", or lower --iterations")

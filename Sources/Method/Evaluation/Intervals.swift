@@ -6,7 +6,9 @@ import ComdModelTypes
 /// The interval of a proportion, whose ends each err with a probability of at most `tail`.
 ///
 /// - Source: Clopper and Pearson 1934, as quantiles of the beta distribution.
-func exactInterval(_ successes: Double, of count: Double, tail: Double) -> ClosedRange<Double> {
+public func exactInterval(_ successes: Double, of count: Double, tail: Double) -> ClosedRange<
+  Double
+> {
   func lower(_ x: Double) -> Double {
     x <= 0 ? 0 : bisect(0...1) { betaCDF($0, x, count - x + 1) > tail }
   }
@@ -20,7 +22,7 @@ func exactInterval(_ successes: Double, of count: Double, tail: Double) -> Close
 ///   - wins: images on which only the first model is right.
 ///   - losses: those on which only the second is.
 /// - Source: the score interval of Tango 1998, Statistics in Medicine 17, equations 24 to 26.
-func pairedInterval(
+public func pairedInterval(
   wins: Double, losses: Double, of count: Double, tail: Double
 ) -> ClosedRange<Double> {
   let z = bisect(0...10) { PortableMath.erfc($0 / 2.squareRoot()) / 2 < tail }
@@ -40,7 +42,7 @@ func pairedInterval(
 /// It has every difference against which a fixed mixture of bets has not won 1 / `risk` times its
 /// stake; see `CountBound` for the idea.
 /// - Source: the diversified Kelly bets of Waudby-Smith & Ramdas 2024, appendix B.
-func sequentialPairedInterval(
+public func sequentialPairedInterval(
   wins: Int, losses: Int, of count: Int, risk: Double
 ) -> ClosedRange<Double> {
   let stakes = [0.1, 0.3, 0.5, 0.7, 0.85]
@@ -62,18 +64,8 @@ func sequentialPairedInterval(
   return start...max(start, -lower(Double(losses), Double(wins)))
 }
 
-/// How many independent images are as informative as these, if those of a group are all alike; nil
-/// if no two share a group.
-///
-/// - Source: Kish 1965, the design effect with an intraclass correlation of 1.
-func effectiveCount(ofGroups groups: [Int?]) -> Double? {
-  let sizes = Dictionary(grouping: groups.compactMap(\.self)) { $0 }.values.map(\.count)
-  let squares = groups.count + sizes.reduce(0) { $0 + $1 * $1 - $1 }
-  return squares == groups.count ? nil : Double(groups.count * groups.count) / Double(squares)
-}
-
 /// Finds by bisection the point of a range from which a monotonic condition holds.
-func bisect(_ range: ClosedRange<Double>, _ holds: (Double) -> Bool) -> Double {
+public func bisect(_ range: ClosedRange<Double>, _ holds: (Double) -> Bool) -> Double {
   var low = range.lowerBound
   var high = range.upperBound
   for _ in 0..<40 {
@@ -87,7 +79,7 @@ func bisect(_ range: ClosedRange<Double>, _ holds: (Double) -> Bool) -> Double {
 /// successes in `a + b - 1` trials.
 ///
 /// - Source: the continued fraction of NIST DLMF 8.17.22, evaluated as in Lentz 1976.
-func betaCDF(_ x: Double, _ a: Double, _ b: Double) -> Double {
+public func betaCDF(_ x: Double, _ a: Double, _ b: Double) -> Double {
   if x <= 0 { return 0 }
   // It converges quickly only below the mean.
   if x > (a + 1) / (a + b + 2) + 1e-9 { return 1 - betaCDF(1 - x, b, a) }

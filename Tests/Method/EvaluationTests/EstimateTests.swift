@@ -1,7 +1,15 @@
+import ComdEvaluation
 import ComdModelTypes
 import Testing
 
-@testable import ComdTasks
+extension Estimate {
+  fileprivate init(ofCredits groups: [[Double]]) { self.init(ofCredits: observations(groups)) }
+  fileprivate init(ofChanges groups: [[Double]]) { self.init(ofChanges: observations(groups)) }
+}
+
+private func observations(_ groups: [[Double]]) -> [Estimate.Observation] {
+  groups.enumerated().flatMap { group, values in values.map { .init($0, group: group) } }
+}
 
 @Suite("An estimate over validation questions")
 struct EstimateTests {
