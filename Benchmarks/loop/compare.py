@@ -18,6 +18,7 @@ import yaml
 
 import benchmarks
 import summary
+import text_only
 import workbench
 
 # What each arm adds to the command line, and what it changes in the settings that follow from it.
@@ -41,10 +42,16 @@ def run_name(key):
     return f"{summary.name(key).replace(' ', '-')}-{key['seed']}"
 
 
-def train(bench, key):
-    """Runs or resumes an arm, and returns its report."""
-    name = run_name(key)
+def train(bench, key, name, student=None):
+    """Runs or resumes an arm in the folder `name`, and returns its report.
+
+    Args:
+        student: takes the place of the default one, at its own resolution and without a judge.
+    """
     options, changes = ARMS[key["arm"]]
+    if student:
+        options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
+        changes = changes | {"method": changes.get("method", {}) | {"scores": "agreement"}}
     instructions = bench.work / "starting-questions.json"
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [
@@ -86,9 +93,10 @@ def grades(bench, student, questions, name):
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
-    report = train(bench, key)
+    report = train(bench, key, run_name(key))
     verdict = report["instruction_verdict"]
     line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
+    line["text_only"] = text_only.grades(bench, bench.work / run_name(key), questions)
     student = bench.work / run_name(key) / "student"
     return line | grades(bench, student, questions, f"{run_name(key)}-{key['questions']}")
 

@@ -43,10 +43,24 @@ def accuracy_with_interval(line, images):
     return f"{100 * value:.1f} ({100 * lower:.1f} to {100 * upper:.1f})"
 
 
+def text_only_cells(line, images):
+    """The accuracy of the text-only baseline, and the student's paired gain over it."""
+    if "text_only" not in line:
+        return ["", ""]
+    baseline = line["text_only"]
+    accuracy = f"{100 * baseline['accuracy']:.1f}"
+    if "with_dataset" in baseline:
+        accuracy += f" ({100 * baseline['with_dataset']:.1f} with the dataset)"
+    pairs = [(line["correct"], baseline["correct"])]
+    gain, lower, upper = (100 * value for value in paired_difference(pairs, images))
+    return [accuracy, f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"]
+
+
 def row(line, images):
     cells = [name(line), line["seed"] or "", accuracy_with_interval(line, images)]
     if "verdict" not in line:
-        return cells + [""] * 5
+        return cells + [""] * 7
+    cells += text_only_cells(line, images)
     value, lower, upper = (
         100 * line["verdict"]["after"][key] for key in ("value", "lower", "upper")
     )
@@ -70,8 +84,8 @@ def comparisons(lines, images):
 
 
 def text(lines, images):
-    header = ["arm", "seed", "accuracy (%)", "verdict (%)", "requests", "training answers"]
-    header += ["training tokens", "minutes"]
+    header = ["arm", "seed", "accuracy (%)", "text only (%)", "gain over text only", "verdict (%)"]
+    header += ["requests", "training answers", "training tokens", "minutes"]
     by_arm = sorted(lines, key=lambda line: ("verdict" in line, name(line), line["seed"]))
     rows = [header, ["---"] * len(header), *(row(line, images) for line in by_arm)]
     table = ["| " + " | ".join(map(str, cells)) + " |" for cells in rows]
@@ -93,6 +107,9 @@ def plot(lines, path):
         agreement = [100 * point["agreement"]["value"] for point in curve]
         axes.plot(requests, agreement, ".:", color=color, alpha=0.6)
         axes.plot(max(requests, default=0), 100 * line["accuracy"], "o", color=color, label=label)
+    baselines = [100 * line["text_only"]["accuracy"] for line in lines if "text_only" in line]
+    if baselines:
+        axes.axhline(statistics.median(baselines), color="gray", linestyle="--", label="text only")
     axes.set_xlabel("requests for training data, to a stand-in teacher")
     axes.set_ylabel("accuracy (%)")
     axes.set_title(f"Circles: {lines[0]['questions']} questions. Dotted: a run's validation set.")
