@@ -59,7 +59,7 @@ extension TaskSettings {
             spans.append((max(0, start - border), min(len(sums), end + border)))
         (left, right), (top, bottom) = spans
         if ink.any() and 2 * (right - left) * (bottom - top) <= ink.size:
-            image = image.crop((left, top, right, bottom))
+            image = image.crop((int(left), int(top), int(right), int(bottom)))
     """
   }
 
