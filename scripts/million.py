@@ -27,12 +27,11 @@ CREATE TEMP TABLE known AS
   SELECT row_number() OVER () - 1 AS place, *
   FROM (SELECT id, image, text, task FROM instructions LIMIT 1000);
 INSERT INTO instructions
-  SELECT :first + i, k.image, k.text || ' Number ' || i || '?', k.task, 'made-up', i, NULL, NULL, 1,
-    NULL
+  SELECT :first + i, k.image, k.text || ' Number ' || i || '?', k.task, 'made-up', i, NULL, NULL, 1
   FROM number JOIN known k ON k.place = i % (SELECT count(*) FROM known);
 INSERT INTO assessments
   SELECT :first + i, :iteration, 1 + i * 7 % 10, 1 + i * 3 % 10, 1 + i * 5 % 10, 1 + i % 10,
-    abs(i * 7919 % 1000) / 1000.0, i * 7919 % 1000 > 700, NULL, 0 FROM number;
+    abs(i * 7919 % 1000) / 1000.0, i * 7919 % 1000 > 700, NULL FROM number;
 INSERT INTO jobs
   SELECT :job + 2 * i + who, iif(who = 0, 'teacher answers', 'student answers ' || :iteration),
     :first + i, iif(who = 0, 'teacher', 'student'), 1, x'00', x'00'
@@ -42,7 +41,7 @@ INSERT INTO results
     'A made-up answer with some words, number ' || i, x'', NULL
   FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 INSERT INTO job_states
-  SELECT :job + 2 * i + who, 2, 1, NULL, 1, :result + 2 * i + who, 0
+  SELECT :job + 2 * i + who, 2, 1, NULL, 1, :result + 2 * i + who
   FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 """
 

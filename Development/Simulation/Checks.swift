@@ -24,9 +24,8 @@ extension Simulator {
     let stored = store.trainings[training]
     let committed = stored?.stepsCommitted ?? 0
     // A worker may not have been notified yet that its state is obsolete.
-    let isVoid =
-      stored.map { $0.isVoid || progress.rollbackGeneration < $0.plan.rollbackGeneration } ?? false
-    if step > committed, !isVoid {
+    let isObsolete = progress.rollbackGeneration < stored?.plan.rollbackGeneration ?? 0
+    if step > committed, !isObsolete {
       violations.append(.stateAheadOfCommit(worker, step: step, committed: committed))
     }
   }
@@ -39,6 +38,13 @@ extension Simulator {
     if !expected.indices.contains(step) || expected[step] != totals.loss {
       violations.append(.lossDiffers(id, step: step))
     }
+  }
+
+  /// Only a worker that has computed something wrong, or that lies, is named as faulty. So a run
+  /// without one never stops, and no worker can get another one blamed.
+  func checkBlame(_ change: Change) {
+    guard case .distrusted(let name) = change, name != hostileName else { return }
+    if name != faultyName || !hasCorrupted { violations.append(.honestBlamed(name)) }
   }
 
   /// A worker that has all weights has bit-identical ones to the run without faults.

@@ -45,6 +45,11 @@ extension Simulator {
         settings: settings, restored: restored, revoked: store.distrusted,
         address: { simulatedDigest($0.canonicalBytes) },
         at: .zero), startedAt: now)
+    if let tainted = coordinator?.machine.failure {
+      failure = tainted
+      counts.tainted += 1
+      return
+    }
     recipe = SimulatedRecipe(world.workload, bug: bug)
     // The recipe first reads its inputs. Messages from workers are handled in the meantime.
     tellRecipe(.resumed, withinMilliseconds: 3000)
@@ -104,6 +109,7 @@ extension Simulator {
       vote.loss += 1
       event = .received(.vote(vote), from: worker)
     }
+    if bug == .misreadResults { event = misreadingResults(of: workers[0].name, in: event) }
     let reported = event
     if bug == .dropLinkReports, case .received(.unreachable(let training, _), let worker) = event {
       event = .received(.unreachable(training, []), from: worker)
@@ -165,6 +171,7 @@ extension Simulator {
       for change in turn.changes {
         store.apply(change)
         checkLoss(change)
+        checkBlame(change)
       }
       finish(turn)
     }
@@ -300,6 +307,17 @@ private func asFirstFailure(_ event: Event) -> Event {
     return .received(.heartbeat(heartbeat), from: worker)
   case _: return event
   }
+}
+
+/// The planted bug `misreadResults`.
+private func misreadingResults(of name: String, in event: Event) -> Event {
+  guard case .received(.reports(var reports), let worker) = event, worker.name == name else {
+    return event
+  }
+  for place in reports.indices where reports[place].isSuccess {
+    reports[place].outcome = .success(invented)
+  }
+  return .received(.reports(reports), from: worker)
 }
 
 /// For the planted bug `inventResults`: a result that no model produced.

@@ -232,7 +232,7 @@ struct FaultPlan: Sendable {
       failing.allSatisfy { isBroken($0.worker) || isHostile($0.worker) }
         // Other faults may have kept all honest workers away.
         && (actions.count > 2 || failing.contains { isBroken($0.worker) })
-    case .notFinite, .tooManyQuarantined, .noUsableResults: false
+    case .notFinite, .tooManyQuarantined, .noUsableResults, .tainted: false
     }
   }
 }

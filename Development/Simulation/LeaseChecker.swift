@@ -84,7 +84,7 @@ struct LeaseChecker {
       }
     case .phase, .jobsCreated, .failed, .duplicate, .modelWorked, .trainingPlanned, .attemptOpened,
       .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved, .checkpointed, .trainingFinished,
-      .workerBusy, .stepCost, .distrusted:
+      .workerBusy, .stepCost, .resultsUsed, .gradientsUsed, .distrusted:
       break
     }
   }

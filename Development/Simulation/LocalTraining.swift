@@ -176,7 +176,7 @@ extension Simulator {
       case .push(let rank):
         var (slopes, loss) = gradient(
           of: local.plan, step: plan.step, rank: rank, weights: local.weights)
-        if world.hopeless == .notFinite(local.plan.training, step: plan.step) {
+        if world.fatalFault == .notFinite(local.plan.training, step: plan.step) {
           slopes[0] = .infinity
         }
         if falsifies(worker, local.plan.training, plan, rank) { slopes[0] += 1000 }

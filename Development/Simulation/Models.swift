@@ -70,7 +70,9 @@ extension Simulator {
     var random = SeededRandom(
       seed: UInt64(training.iteration) << 32 | UInt64(plan.step), "falsified gradient",
       plan.attempt << 16 | UInt64(rank))
-    return random.below(faulty.every) == 0
+    guard random.below(faulty.every) == 0 else { return false }
+    hasCorrupted = true
+    return true
   }
 }
 

@@ -29,10 +29,18 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case forgetDiscards
   /// The store loses the text of a result that is not from the first attempt.
   case loseTexts
-  /// A retraction keeps the decisions that were derived from the faulty worker's results.
-  case keepDerivedDecisions
-  /// A look-up still finds retracted results.
-  case keepRetractedResults
+  /// The store does not record which results the recipe has read.
+  case forgetUsedResults
+  /// The store does not record whose unverified gradients a student has.
+  case forgetUsedGradients
+  /// The store forgets on a restart that the run is tainted.
+  case forgetTaint
+  /// A faulty worker's unverified results stay in the ledger.
+  case keepUnverifiedResults
+  /// The store does not record that a faulty worker's training steps are rolled back.
+  case forgetRollbacks
+  /// The coordinator process misreads the results of one worker.
+  case misreadResults
   /// If several turns are synced together, the store writes the newest first.
   case syncBackwards
   /// A look-up finds results that were never stored.

@@ -8,7 +8,7 @@ struct RunOutcome: Hashable, Sendable {
   var weights: [TrainingID: Digest]
 
   init(_ store: StoreModel) {
-    decisions = store.decisions.mapValues(\.value)
+    decisions = store.decisions
     losses = store.losses
     weights = store.trainings.compactMapValues { $0.export?.weights }
   }

@@ -93,7 +93,7 @@ struct KilledSteps {
 }
 
 /// Runs one history with the faults that `reduced` leaves, and compares it with the run without
-/// faults.
+/// faults. If the run is tainted, a clean run follows as its error advises, with the same faults.
 ///
 /// - Parameter world: in place of the seed's own.
 func simulate(
@@ -109,34 +109,56 @@ func simulate(
   let expected = RunOutcome(undisturbed.store)
   let workers = faults.workers(&random)
   let plan = reduced(FaultPlan(faults, workers: workers, seed: seed))
-  let isAllConfirmed =
-    plan.faultyWorker == nil || world.settings.verification.map { $0.share == 1 } ?? true
-  let simulator = Simulator(
-    seed: seed, world: world, plan: plan, bug: bug,
-    expectedLosses: isAllConfirmed ? expected.losses : nil,
-    weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
-  simulator.run()
-  // A training run that has finished between the first wrong result and its detection is not
-  // undone.
-  let isSame =
-    isAllConfirmed || simulator.store.trainingsAtDetection == plan.faultyWorker?.afterTrainings
+  // A faulty worker's unverified work changes the losses until it is found. All of its work is
+  // verified only if no other fault leaves it alone.
+  let isAllVerified = world.settings.verification?.share == 1 && faults == .wrongResults
+  func run(from store: StoreModel?) -> Simulator {
+    let simulator = Simulator(
+      seed: seed, world: world, plan: plan, bug: bug,
+      expectedLosses: plan.faultyWorker == nil || isAllVerified ? expected.losses : nil,
+      weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
+    if let store { simulator.store = store }
+    simulator.run()
+    return simulator
+  }
+
+  var simulator = run(from: nil)
+  var counts = simulator.counts
+  var revoked: Set<String> = []
+  while simulator.violations.isEmpty, simulator.stray == nil,
+    case .tainted(let names) = simulator.failure
+  {
+    revoked.formUnion(names)
+    simulator = run(from: simulator.store.forCleanRun(revoking: revoked))
+    counts += simulator.counts
+  }
+
   var violations = undisturbed.violations + simulator.violations
-  if violations.isEmpty {
-    violations =
-      if let failure = simulator.failure {
-        failure.cause == undisturbed.failure?.cause || plan.explains(failure)
-          || world.explains(failure)
-          ? [] : [.abortedWithoutCause(failure)]
-      } else if isSame {
-        RunOutcome(simulator.store).differences(from: expected)
-      } else {
-        []
-      }
+  if violations.isEmpty, let failure = simulator.failure {
+    let hasCause =
+      failure.cause == undisturbed.failure?.cause || plan.explains(failure)
+      || world.explains(failure)
+    if !hasCause { violations = [.abortedWithoutCause(failure)] }
+  } else if violations.isEmpty {
+    violations = RunOutcome(simulator.store).differences(from: expected)
+    if !violations.isEmpty, simulator.hasEscapedVerification {
+      violations = []
+      counts.undetected += 1
+    }
   }
   violations += simulator.stray.map { [$0] } ?? []
   return SimulationOutcome(
     seed: seed, violations: violations,
     history: violations.isEmpty ? [] : simulator.history.lines, faults: plan.words,
-    simulatedTime: simulator.now.sinceStart, events: simulator.events,
-    counts: simulator.counts, fingerprint: simulator.history.fingerprint)
+    simulatedTime: simulator.now.sinceStart, events: simulator.events, counts: counts,
+    fingerprint: simulator.history.fingerprint)
+}
+
+extension Simulator {
+  /// Whether the faulty worker was never found, and the run has used work of it that no other
+  /// worker has repeated. No coordinator can prevent that if it verifies only a sample.
+  fileprivate var hasEscapedVerification: Bool {
+    guard let name = faultyName, hasCorrupted else { return false }
+    return !store.distrusted.contains(name) && store.hasUsedUnverifiedWork(of: name)
+  }
 }

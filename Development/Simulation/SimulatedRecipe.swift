@@ -4,9 +4,9 @@ import ComdDomain
 /// Executes a `Workload` as a recipe would through `RunContext` and `RequestStream`, which are
 /// async and so cannot be simulated.
 ///
-/// Like a recipe, it has no memory but the store: after a crash or a retraction, a new one starts
-/// at the first phase, and skips the phases whose decisions are stored. It makes one call at a
-/// time.
+/// Like a recipe, it has no memory but the store: after a crash or the exclusion of a faulty
+/// worker, a new one starts at the first phase, and skips the phases whose decisions are stored. It
+/// makes one call at a time.
 struct SimulatedRecipe {
   enum Input: Hashable {
     /// The run's inputs have been read, or the last call has returned.
@@ -104,7 +104,7 @@ struct SimulatedRecipe {
     -> Action
   {
     stage = .training(id)
-    if let begun = store.trainings[id], !begun.isVoid {
+    if let begun = store.trainings[id] {
       return .call(.trainingRequested(begun.plan))
     }
     var plan = workload.plan(id, arguments, after: decision)
@@ -120,7 +120,10 @@ struct SimulatedRecipe {
     }
     let toleratesFailures = if case .tryOut = phase.work { true } else { false }
     if stream.mustSubmit {
-      return stream.submit(store, window: machine.window, toleratesFailures: toleratesFailures)
+      let usesRepliesAtOnce = if case .followUp = phase.work { true } else { false }
+      return stream.submit(
+        store, window: machine.window, usesRepliesAtOnce: usesRepliesAtOnce,
+        toleratesFailures: toleratesFailures)
     }
     guard stream.hasEnded(except: abandoned) else { return [] }
     let replies = stream.replies.filter { $0.key.array != abandoned }
@@ -178,9 +181,9 @@ private struct SimulatedStream {
 
   /// Sends the added requests and as many others as the window has room for, unless their jobs are
   /// stored.
-  mutating func submit(_ store: StoreModel, window: Int, toleratesFailures: Bool)
-    -> [SimulatedRecipe.Action]
-  {
+  mutating func submit(
+    _ store: StoreModel, window: Int, usesRepliesAtOnce: Bool, toleratesFailures: Bool
+  ) -> [SimulatedRecipe.Action] {
     let free = window - awaited.count - added.count
     let hasRoom = knowsWindow && free >= min(unsent.count, (window + 3) / 4)
     let count = hasRoom ? min(free, unsent.count) : 0
@@ -200,13 +203,15 @@ private struct SimulatedStream {
       case (.unfinished, isSameRequest: true): awaited[request.label] = request.address
       case (.done(let result), isSameRequest: true): keep(result, of: request.label)
       case (.quarantined, isSameRequest: true): hasNews = true
-      case (.retracted, _), (_, isSameRequest: false):
+      case (_, isSameRequest: false):
         outdated.append(job.id)
         new.append(request)
       }
     }
     for request in new { awaited[request.label] = request.address }
-    let outlook = JobOutlook(unsubmitted: unsent.count, toleratesFailures: toleratesFailures)
+    let outlook = JobOutlook(
+      unsubmitted: unsent.count, toleratesFailures: toleratesFailures,
+      usesResults: usesRepliesAtOnce || awaited.isEmpty && unsent.isEmpty)
     return [.discard(outdated), .call(.submitted(new, outlook))]
   }
 

@@ -267,7 +267,9 @@ extension Simulator {
       outcome = .success(result)
     }
     if let faulty = corruption(by: worker) {
-      outcome = falsified(outcome, assignment, every: faulty.every)
+      let correct = outcome
+      outcome = falsified(correct, assignment, every: faulty.every)
+      if outcome != correct { hasCorrupted = true }
     }
     let reports = worker.queue.finish([
       JobReport(

@@ -45,8 +45,12 @@ public struct SimulationCounts: Hashable, Sendable {
   public var trainingFailures = 0
   /// Workers that were found to be faulty.
   public var faultyWorkers = 0
-  /// Those of them whose results were retracted.
-  public var retractions = 0
+  /// Those of them whose unverified results were computed again, because nothing had read them.
+  public var repaired = 0
+  /// Runs that stopped because they had used a faulty worker's unverified work.
+  public var tainted = 0
+  /// Runs with a wrong student, because no wrong result was among those that were verified.
+  public var undetected = 0
   /// Runs that aborted.
   public var aborted = 0
   /// Messages that a hostile worker has forged.
@@ -67,14 +71,17 @@ public struct SimulationCounts: Hashable, Sendable {
       ("steps back", stepsBack), ("early stops", earlyStops), ("states loaded", statesLoaded),
       ("weights sent", weightsSent), ("moments sent", momentsSent),
       ("changes sent", changesSent), ("training failures", trainingFailures),
-      ("runs aborted", aborted), ("forged", forged), ("retractions", retractions),
+      ("runs aborted", aborted), ("forged", forged), ("faulty workers", faultyWorkers),
+      ("runs repaired", repaired), ("runs tainted", tainted), ("faults undetected", undetected),
     ]
   }
 
   public static func += (a: inout SimulationCounts, b: SimulationCounts) {
     a.coordinatorCrashes += b.coordinatorCrashes
     a.abandoned += b.abandoned
-    a.retractions += b.retractions
+    a.repaired += b.repaired
+    a.tainted += b.tainted
+    a.undetected += b.undetected
     a.membersFailed += b.membersFailed
     a.trainingFailures += b.trainingFailures
     a.aborted += b.aborted

@@ -68,6 +68,8 @@ final class Simulator {
   var isFinished = false
   /// Why the run aborted.
   var failure: RunFailure?
+  /// Whether the faulty worker has computed a wrong result or gradient.
+  var hasCorrupted = false
   var history: History
   /// What the store saw of every coordinator process, if requested.
   var recording: [RecordedLife]?
@@ -124,7 +126,7 @@ final class Simulator {
     recipeTimes = SeededRandom(seed: seed, "recipe")
     self.plan = plan
     network = Network(plan, seed: seed)
-    store = StoreModel(bug: bug)
+    store = StoreModel(bug: bug, hasFaultyWorker: plan.faultyWorker != nil)
     recipe = SimulatedRecipe(world.workload, bug: bug)
     leaseChecker = LeaseChecker(duration: world.settings.timing.leaseDuration)
     isHealed = false
@@ -162,7 +164,7 @@ final class Simulator {
     if violations.isEmpty { checkEnd() }
     counts.twins = store.twins
     counts.abandoned = store.abandoned
-    counts.retractions = store.retractions
+    counts.repaired = store.repairs
   }
 
   private func killAtBoundary(before happening: SimulatedEvent) {
@@ -231,6 +233,7 @@ final class Simulator {
   }
 
   var hostileName: String? { hostile.map { workers[$0.number].name } }
+  var faultyName: String? { plan.faultyWorker.map { workers[$0.number].name } }
   func isHostile(_ worker: WorkerID) -> Bool { worker.name == hostileName }
 
   // MARK: Faults

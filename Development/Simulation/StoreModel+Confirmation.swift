@@ -13,50 +13,47 @@ extension StoreModel {
     }
   }
 
-  /// Retracts the results that only this worker has computed. If there are any, everything since
-  /// the last finished training run is derived again. It follows `Retraction`.
+  /// Removes the results that only this worker has computed. It follows `Exclusion`.
   mutating func distrust(_ name: String) {
     distrusted.insert(name)
-    trainingsAtDetection = finishedTrainings
+    if hasUsedUnverifiedWork(of: name) { taintedBy.append(name) }
+    let unverified = unverifiedRows(of: name)
+    if taintedBy.isEmpty, !unverified.isEmpty { repairs += 1 }
     for place in jobs.indices {
       jobs[place].unconfirmed.removeAll { $0.worker.name == name }
-      if case .leased(let holder) = jobs[place].state, holder.name == name {
-        jobs[place].state = .open
+      switch jobs[place].state {
+      case .leased(let holder) where holder.name == name: jobs[place].state = .open
+      case .done(let row) where unverified.contains(row): jobs[place].state = .discarded
+      case .open, .leased, .done, .quarantined, .discarded: continue
       }
     }
-    let retracted = results.filter { _, row in
-      rows[row].worker == name && self[rows[row].job]?.confirmedBy.isSubset(of: [name]) == true
-    }
-    if retracted.isEmpty { return }
-    for (address, row) in retracted where bug != .keepRetractedResults {
-      results[address] = nil
-      rows[row].isRetracted = true
-    }
-    forgetDerivedJobs(faultyWorker: name)
-    if bug != .keepDerivedDecisions {
-      let finished = finishedTrainings
-      decisions = decisions.filter { $0.value.afterTraining < finished }
-    }
-    for (id, training) in trainings where training.export == nil {
-      trainings[id]?.isVoid = true
-      trainings[id]?.plan.checkpoint = nil
-      trainings[id]?.stepsCommitted = 0
-      trainings[id]?.position = training.position.map { _ in 0 }
-      trainings[id]?.lastTotals = nil
-      trainings[id]?.validationLosses = []
-      losses[id] = nil
-      unconfirmedSteps[id] = nil
-    }
-    phaseStart = jobs.count
-    retractions += 1
+    if bug != .keepUnverifiedResults { results = results.filter { !unverified.contains($0.value) } }
   }
 
-  /// Discards the jobs since the last finished training run, because their requests may contain a
-  /// wrong result. A quarantine stays if another worker has given a reason for it.
-  private mutating func forgetDerivedJobs(faultyWorker name: String) {
-    for (place, job) in jobs.enumerated() where job.isUnfinished || place >= derivedStart {
-      let isJustified = job.state == .quarantined && job.failures.values.contains { $0 != name }
-      if !isJustified { jobs[place].state = .discarded }
+  func hasUsedUnverifiedWork(of name: String) -> Bool {
+    let unverified = unverifiedRows(of: name)
+    return gradientsUsed.contains(name)
+      || jobs.prefix(usedJobs).contains { $0.row.map(unverified.contains) == true }
+  }
+
+  /// The store of a new run that has imported this one's results.
+  ///
+  /// - Parameter revoked: the workers whose keys the user has revoked.
+  func forCleanRun(revoking revoked: Set<String>) -> StoreModel {
+    var clean = StoreModel(bug: bug, hasFaultyWorker: hasFaultyWorker)
+    clean.distrusted = revoked
+    for (address, row) in results.sorted(by: { $0.value < $1.value }) {
+      clean.results[address] = clean.rows.count
+      clean.rows.append(ResultRow(result: rows[row].result))
     }
+    return clean
+  }
+
+  private func unverifiedRows(of name: String) -> Set<Int> {
+    Set(
+      results.values.filter { row in
+        guard let origin = rows[row].origin, origin.worker == name else { return false }
+        return self[origin.job]?.confirmedBy.isSubset(of: [name]) == true
+      })
   }
 }

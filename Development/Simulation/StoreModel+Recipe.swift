@@ -6,7 +6,6 @@ public struct LabeledJob: Hashable, Sendable {
     case unfinished
     case done(GenerationResult)
     case quarantined
-    case retracted
   }
 
   public var id: JobID
@@ -18,12 +17,12 @@ public struct LabeledJob: Hashable, Sendable {
 
 extension StoreModel {
   func decision(of phase: RunPhase) -> Workload.Decision? {
-    bug == .forgetDecisions ? nil : decisions[phase]?.value
+    bug == .forgetDecisions ? nil : decisions[phase]
   }
 
   mutating func decide(_ phase: RunPhase, _ value: Workload.Decision) {
     if decisions[phase] != nil { violations.append(.decidedTwice(phase)) }
-    decisions[phase] = StoredDecision(value: value, afterTraining: finishedTrainings)
+    decisions[phase] = value
   }
 
   func job(labeled label: JobLabel) -> LabeledJob? {
@@ -32,7 +31,7 @@ extension StoreModel {
       let state: LabeledJob.State
       switch stored.state {
       case .open, .leased: state = .unfinished
-      case .done(let row): state = rows[row].isRetracted ? .retracted : .done(rows[row].result)
+      case .done(let row): state = .done(rows[row].result)
       case .quarantined: state = .quarantined
       case .discarded: continue
       }

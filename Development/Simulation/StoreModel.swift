@@ -10,7 +10,7 @@ struct StoreModel {
     /// The index of its result in `rows`.
     case done(row: Int)
     case quarantined
-    /// The job is no longer needed, or its work is done again.
+    /// The job is no longer needed, or its result came from a faulty worker.
     case discarded
   }
 
@@ -23,6 +23,8 @@ struct StoreModel {
     var failures: [Int: String] = [:]
     var acceptedAttempt = 0
     var state = State.open
+    /// The index of its result in `rows`, which it keeps if it is discarded.
+    var row: Int?
     var unconfirmed: [UnconfirmedResult] = []
     /// Names of the workers that returned the accepted result in other attempts.
     var confirmedBy: Set<String> = []
@@ -38,15 +40,8 @@ struct StoreModel {
   /// The first result for an address. All jobs with that address share it.
   struct ResultRow {
     var result: GenerationResult
-    var job: JobID
-    var worker: String
-    var isRetracted = false
-  }
-
-  struct StoredDecision {
-    var value: Workload.Decision
-    /// The number of training runs that had finished when it was made.
-    var afterTraining: Int
+    /// Nil if it was imported from another run.
+    var origin: (job: JobID, worker: String)?
   }
 
   var phase = RunPhase.preparing
@@ -54,14 +49,16 @@ struct StoreModel {
   var jobs: [StoredJob] = []
   /// The index of the first job of the phase.
   var phaseStart = 0
-  /// The index of the first job after the last finished training run.
-  private(set) var derivedStart = 0
+  /// The number of jobs, from the first, whose results the recipe may have read.
+  private(set) var usedJobs = 0
+  /// The workers whose unverified gradients a finished training run has.
+  private(set) var gradientsUsed: Set<String> = []
   /// The jobs of each label, oldest first.
   private(set) var labels: [JobLabel: [JobID]] = [:]
   var rows: [ResultRow] = []
-  /// The rows that are not retracted, by address.
+  /// The ledger: the rows that have not been removed, by address.
   var results: [Digest: Int] = [:]
-  var decisions: [RunPhase: StoredDecision] = [:]
+  var decisions: [RunPhase: Workload.Decision] = [:]
   private var workingModels: Set<Digest> = []
   var trainings: [TrainingID: RestoredTraining] = [:]
   var losses: [TrainingID: [Double]] = [:]
@@ -74,15 +71,20 @@ struct StoreModel {
   var twins = 0
   /// Names of the faulty workers.
   var distrusted: Set<String> = []
-  var retractions = 0
+  var taintedBy: [String] = []
+  /// How often unverified results were removed before the recipe had read them.
+  var repairs = 0
   /// Unfinished jobs that a later phase has discarded.
   private(set) var abandoned = 0
-  /// The number of finished training runs when a faulty worker was detected.
-  var trainingsAtDetection: Int?
   var violations: [Violation] = []
   let bug: PlantedBug?
+  /// Whether two results for the same work may differ.
+  let hasFaultyWorker: Bool
 
-  init(bug: PlantedBug?) { self.bug = bug }
+  init(bug: PlantedBug?, hasFaultyWorker: Bool) {
+    self.bug = bug
+    self.hasFaultyWorker = hasFaultyWorker
+  }
 
   var finishedTrainings: Int { trainings.values.count { $0.export != nil } }
 
@@ -96,7 +98,7 @@ struct StoreModel {
     case .reused(let id, let address): reuse(id, address)
     case .failed(let report, let worker): fail(report, worker)
     case .duplicate(let report, let worker, let equal):
-      if !equal { violations.append(.duplicateResultMismatch(report.job)) }
+      if !equal, !hasFaultyWorker { violations.append(.duplicateResultMismatch(report.job)) }
       if self[report.job]?.acceptedAttempt != report.attempt { twins += 1 }
       if equal { update(report.job) { $0.confirmedBy.insert(worker.name) } }
     case .quarantined(let id):
@@ -107,11 +109,11 @@ struct StoreModel {
     case .discarded(let id):
       if bug != .forgetDiscards { update(id) { $0.state = .discarded } }
       abandoned += 1
+    case .resultsUsed(let job): markResultsUsed(ofFirst: Int(job.number))
     case .modelWorked(let model): workingModels.insert(model)
     case .trainingPlanned(let plan):
       trainings[plan.training] = RestoredTraining(
-        plan: plan, attempt: trainings[plan.training]?.attempt ?? 0, stepsCommitted: 0,
-        lastTotals: nil, export: nil)
+        plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil)
     case .attemptOpened(let id, let attempt):
       if let known = trainings[id]?.attempt, known >= attempt {
         violations.append(.stepAttemptReused(id, attempt: attempt))
@@ -119,6 +121,7 @@ struct StoreModel {
       trainings[id]?.attempt = attempt
     case .rolledBack(let id, let attempt, let toBeginning):
       trainings[id]?.attempt = attempt
+      if bug == .forgetRollbacks { return }
       trainings[id]?.plan.rollbackGeneration = attempt
       if toBeginning { trainings[id]?.plan.checkpoint = nil }
       let base = trainings[id]?.plan.baseStep
@@ -128,9 +131,9 @@ struct StoreModel {
     case .stepConfirmed(let id, let step): unconfirmedSteps[id]?.remove(step)
     case .shardSaved: break
     case .checkpointed(let id, let checkpoint): trainings[id]?.plan.checkpoint = checkpoint
-    case .trainingFinished(let export):
-      trainings[export.training]?.export = export
-      derivedStart = jobs.count
+    case .gradientsUsed(let names):
+      if bug != .forgetUsedGradients { gradientsUsed.formUnion(names) }
+    case .trainingFinished(let export): trainings[export.training]?.export = export
     case .workerJoined(let worker, let kernelSet):
       present[worker.name] = worker
       if !kernelSets.contains(where: { $0 == (worker.name, kernelSet) }) {
@@ -170,7 +173,8 @@ struct StoreModel {
         training.firstUnconfirmed = unconfirmedSteps[training.plan.training]?.min()
         training.workers = Set(kernelSets.map(\.worker))
         return training
-      }, workingModels: workingModels.sorted(), present: present.keys.sorted())
+      }, workingModels: workingModels.sorted(), present: present.keys.sorted(),
+      taintedBy: bug == .forgetTaint ? [] : taintedBy)
   }
 
   private func restored(_ stored: StoredJob) -> RestoredJob? {
@@ -209,9 +213,14 @@ struct StoreModel {
   private mutating func begin(_ next: RunPhase, firstJob: JobID) {
     phase = next
     phaseStart = min(Int(firstJob.number) - 1, jobs.count)
+    markResultsUsed(ofFirst: phaseStart)
     if let left = jobs[..<phaseStart].first(where: \.isUnfinished) {
       violations.append(.jobLeftBehind(left.job.id, next))
     }
+  }
+
+  private mutating func markResultsUsed(ofFirst count: Int) {
+    if bug != .forgetUsedResults { usedJobs = max(usedJobs, count) }
   }
 
   private mutating func create(_ job: Job) {
@@ -239,7 +248,7 @@ struct StoreModel {
     if case .done = self[report.job]?.state { violations.append(.acceptedTwice(report.job)) }
     let row = results[report.address] ?? rows.count
     if row == rows.count {
-      rows.append(ResultRow(result: result, job: report.job, worker: worker.name))
+      rows.append(ResultRow(result: result, origin: (report.job, worker.name)))
       results[report.address] = row
     }
     update(report.job) { job in
@@ -261,6 +270,7 @@ struct StoreModel {
     let result = rows[row].result
     update(id) { job in
       job.state = .done(row: row)
+      job.row = row
       for other in job.unconfirmed
       where other.attempt != job.acceptedAttempt && other.result == result {
         job.confirmedBy.insert(other.worker.name)
@@ -288,7 +298,7 @@ struct StoreModel {
       trainings[id]?.stepsCommitted = step + 1
     } else if losses[id]?[step] != totals.loss {
       // A faulty worker may have contributed to the first one.
-      if distrusted.isEmpty { violations.append(.lossDiffers(id, step: step)) }
+      if !hasFaultyWorker, distrusted.isEmpty { violations.append(.lossDiffers(id, step: step)) }
       losses[id]?[step] = totals.loss
     }
     if trainings[id]?.position != nil { trainings[id]?.position = step + 1 }

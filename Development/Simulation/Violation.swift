@@ -29,7 +29,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case jobLeftBehind(JobID, RunPhase)
   /// A restored machine has another number of ended jobs in its phase than the store.
   case countDiffersAfterRestart(machine: Int, store: Int)
-  /// A phase ran to its end again, although its decision had not been retracted.
+  /// A phase ran to its end again, although its outcome was stored.
   case decidedTwice(RunPhase)
   /// A phase's decision differs from that of the run without faults.
   case decisionDiffers(RunPhase)
@@ -46,6 +46,8 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case overflow(WorkerID)
   /// An honest worker was excluded permanently.
   case honestExcluded(WorkerID)
+  /// A worker was named as faulty, which may stop the run, although it has computed nothing wrong.
+  case honestBlamed(String)
 
   public var description: String {
     switch self {
@@ -81,6 +83,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
     case .quickExcluded(let worker): "\(worker) was excluded as slow, but no worker is faster"
     case .overflow(let worker): "a number in a message of \(worker) ends the coordinator"
     case .honestExcluded(let worker): "\(worker) is honest but was excluded permanently"
+    case .honestBlamed(let worker): "\(worker) was named as faulty without a wrong result"
     }
   }
 }
@@ -94,7 +97,7 @@ extension Violation {
     case weightsDiffer, memberDiffers, reusedUnknown, misdelivered, jobLeftBehind
     case countDiffersAfterRestart, decidedTwice, decisionDiffers
     case notFinished, abortedWithoutCause, learnedNothing
-    case unreachableMember, quickExcluded, overflow, honestExcluded
+    case unreachableMember, quickExcluded, overflow, honestExcluded, honestBlamed
   }
 
   public var kind: Kind {
@@ -125,6 +128,7 @@ extension Violation {
     case .quickExcluded: .quickExcluded
     case .overflow: .overflow
     case .honestExcluded: .honestExcluded
+    case .honestBlamed: .honestBlamed
     }
   }
 }

@@ -6,7 +6,7 @@ struct World: Sendable {
   var settings: MachineSettings
   var workload: Workload
   /// A task that no worker can complete.
-  var hopeless: Hopeless?
+  var fatalFault: FatalFault?
 
   init(seed: UInt64, _ faults: FaultSet = []) {
     settings = World.settings(seed: seed)
@@ -14,9 +14,11 @@ struct World: Sendable {
     if draw.below(3) == 0 { settings.verification = Verification(share: 0.5, seed: seed) }
     if faults.contains(.wrongResults) {
       settings.verification = Verification(share: seed.isMultiple(of: 2) ? 1 : 0.5, seed: seed)
+      // As in a real run. Otherwise a clean run would not read the ledger that it has imported.
+      settings.reuse = true
     }
     workload = Workload(seed: seed)
-    if faults.contains(.repeatedFailures) { becomeHopeless(seed: seed) }
+    if faults.contains(.repeatedFailures) { addFatalFault(seed: seed) }
   }
 
   private static func settings(seed: UInt64) -> MachineSettings {

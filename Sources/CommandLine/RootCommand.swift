@@ -1,5 +1,6 @@
 package import ArgumentParser
 import CComdOpenFiles
+import Comd
 import ComdBlobStore
 import ComdCoordinatorRuntime
 import Foundation
@@ -86,6 +87,7 @@ func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand
     }
     return .done
   } catch {
+    let error = (error as? TaintedRun)?.exit(from: arguments) ?? error
     return report(error, of: root, hiding: ArgumentSecrets(arguments))
   }
 }

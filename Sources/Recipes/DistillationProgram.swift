@@ -14,12 +14,12 @@ package final class DistillationProgram: RunProgram {
   /// Downloads a classifier's encoder, if necessary, and returns its folder.
   package typealias FetchEncoder = @Sendable (ClassifierSettings.Encoder) throws -> String
 
-  /// The decision with the last iteration of a run that a limit has ended.
+  /// The fact with the last iteration of a run that a limit has ended.
   private static let lastIteration = "last iteration within the limit"
 
   private let preparation: Preparation
   private let fetchEncoder: FetchEncoder
-  /// Nil until they have been read. They are kept when the recipe runs again after a retraction.
+  /// Nil until they have been read. They are kept if this process runs the recipe again.
   private let inputs = Mutex<RunInputs?>(nil)
   private let wasFinished: Bool
 
@@ -81,7 +81,7 @@ package final class DistillationProgram: RunProgram {
   /// - Throws: `Budget.End.limit` if it has none. With a higher limit, it can resume.
   private func runRecipe(_ context: RunContext, _ inputs: RunInputs) async throws -> Completion {
     // The recipe has not finished its last phase, which it would enter again.
-    if let iteration: Int = try store.decision(Self.lastIteration) {
+    if let iteration: Int = try store.value(Self.lastIteration) {
       return .exhausted(afterIteration: iteration)
     }
     do {

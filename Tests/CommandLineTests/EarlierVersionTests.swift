@@ -100,10 +100,8 @@ struct RemovedFeatureTests {
   private static let downgrade = """
     INSERT INTO instructions (id, image, text, task, tuning)
       SELECT number, digest, '', 'conversation', iteration FROM training_images;
-    DROP TABLE training_images; DROP TABLE decisions; DROP TABLE working_models;
+    DROP TABLE training_images; DROP TABLE working_models;
     DROP TABLE run; DROP TABLE jobs; DROP TABLE job_states; DROP TABLE costs;
-    ALTER TABLE evaluations DROP COLUMN after_training;
-    ALTER TABLE evaluation_categories DROP COLUMN after_training;
     PRAGMA user_version = 22;
     """
 

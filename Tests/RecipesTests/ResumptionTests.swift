@@ -1,4 +1,5 @@
 import ClusterFixtures
+import ComdCoordinatorCore
 import ComdTasks
 import ComdDistillation
 import ComdDomain
@@ -74,19 +75,6 @@ enum Scenario: CaseIterable, Sendable {
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
     case .labeling: ["answering", "probing"]
-    }
-  }
-
-  /// When a wrong result from a kind of phase is retracted.
-  func detections(in kind: String) -> [Fault.Detection] {
-    // The first instructions are the user's file once they are written: see docs/scheduling.md.
-    if kind == RunPhase.bootstrapping.kind { return [.atOnce, .betweenCalls] }
-    return switch self {
-    case .paper, .activeLearning: [.atOnce, .betweenCalls, .afterNextWrite, .late]
-    case .candidates, .taskWithVLM, .taskWithClassifier: [.betweenCalls, .afterNextWrite, .late]
-    // These share the code of their phases with `paper` and `activeLearning`.
-    case .bootstrapping, .labeling: [.late]
-    case .lists: kind == "augmenting" ? [.atOnce, .betweenCalls, .afterNextWrite, .late] : [.late]
     }
   }
 
@@ -180,133 +168,56 @@ struct ResumptionTests {
     #expect(run.starts > 2 * reference.events.phases.count)
   }
 
-  @Test("recovers from a wrong result in every kind of phase", arguments: Scenario.allCases)
-  func retracted(scenario: Scenario) async throws {
+  /// The student's answers in `assessing` are streamed, so they are read as they arrive.
+  @Test("replaces a wrong result that it has not read yet", arguments: Scenario.allCases)
+  func unreadWrongResult(scenario: Scenario) async throws {
+    let reference = try await Reference(scenario)
+    for kind in scenario.phasesWithJobs where kind != "assessing" {
+      let run = try reference.anotherRun(seed: 5)
+      run.workers.fault = Fault(detection: .atOnce) { _, phase in phase.kind == kind }
+      #expect(try await run.finish().differences(from: reference.outcome) == [], "\(kind)")
+      #expect(run.events.falsified.count == 1 && run.events.repeated == [], "\(kind)")
+    }
+  }
+
+  @Test(
+    "stops after it has read a wrong result, and a clean run pays for no other result again",
+    arguments: Scenario.allCases)
+  func readWrongResult(scenario: Scenario) async throws {
     let reference = try await Reference(scenario)
     for kind in scenario.phasesWithJobs {
-      for detection in scenario.detections(in: kind) {
-        let run = try reference.anotherRun(seed: 5)
-        run.workers.fault = Fault(detection: detection) { _, phase in phase.kind == kind }
-        let outcome = try await run.finish()
-        #expect(outcome.differences(from: reference.outcome) == [], "\(kind), \(detection)")
-        #expect(run.events.repeated == [], "\(kind), \(detection)")
-        #expect(try run.store().retractions() > 0, "\(kind), \(detection)")
+      let tainted = try reference.anotherRun(seed: 5)
+      tainted.workers.fault = Fault(detection: .late) { _, phase in phase.kind == kind }
+      for _ in 0..<2 {
+        await #expect(throws: RunFailure.tainted(by: ["faulty"]), "\(kind)") {
+          try await tainted.finish()
+        }
       }
+      let clean = try reference.anotherRun(seed: 6)
+      _ = try RunStore(folder: clean.folder).importResults(from: tainted.folder)
+      #expect(try await clean.finish().differences(from: reference.outcome) == [], "\(kind)")
+      #expect(try tainted.store().ledger.known(clean.events.computedAddresses) == [], "\(kind)")
     }
   }
 
-  @Test(
-    "recovers from wrong results while it is killed again and again",
-    arguments: [Scenario.paper, .lists])
-  func retractedAndInterrupted(scenario: Scenario) async throws {
-    let reference = try await Reference(scenario)
-    let run = try reference.anotherRun(seed: 6)
-    run.workers.fault = Fault(detection: .late) { _, _ in true }
-    #expect(try await run.finish(killedAfter: 3).differences(from: reference.outcome) == [])
-    #expect(run.events.repeated == [])
-    #expect(try run.store().retractions() > 1)
-  }
-
-  @Test(
-    "keeps a finished training run, and asks again for its wrong answer before the next one",
-    arguments: [Scenario.candidates, .taskWithVLM])
-  func retractedAfterTraining(scenario: Scenario) async throws {
-    let inputs = try scenario.inputs()
-    func run(_ fault: Fault?) async throws -> MemoryRun {
-      let run = try MemoryRun(inputs, Workers(fault: fault))
-      // Otherwise the first student would select other training data.
-      run.settings.method.selection = .random
-      try await run.finish()
-      return run
-    }
-    let sound = try await run(nil)
-    let disturbed = try await run(
-      Fault(detection: .afterTraining) { _, phase in phase == .answering(1) })
-    let right = sound.events.plans
-    let plans = disturbed.events.plans
-    try #require(plans.map(\.training) == right.map(\.training))
-    #expect(plans[0].dataset != right[0].dataset)
-    #expect(plans[1].dataset == right[1].dataset)
-    let wrong = try #require(disturbed.events.falsified.first)
-    let again = disturbed.events.computed.filter { $0.job.address == wrong.address }
-    #expect(again.map(\.phase) == [.answering(2)])
-    #expect(disturbed.events.repeated == [])
-  }
-
-  @Test("says in its verdict that it has trained on a wrong answer, even after replacing that")
-  func replacedAfterTraining() async throws {
-    let fault = Fault(detection: .afterTraining) { _, phase in phase == .answering(1) }
-    let run = try MemoryRun(Scenario.taskWithVLM.inputs(), Workers(fault: fault))
-    let verdict = try #require(try await run.finish().verdict)
-    #expect(verdict.notes.contains { $0.contains("later found faulty") })
-  }
-
-  @Test("corrects a classifier's answer about a validation image whose features were wrong")
-  func retractedValidationFeatures() async throws {
+  @Test("corrects a classifier's imported answer about an image whose features were wrong")
+  func wrongValidationFeatures() async throws {
     let inputs = try TinyInputs(images: 70, isClassifier: true, task: "")
     let sound = try MemoryRun(inputs)
     try await sound.finish()
     let evaluation = try #require(sound.events.jobs.last { $0.role == .student })
 
-    // The training images' features are right, so the second fit gives the same classifier.
+    // The training images' features are right, so the clean run fits the same classifier.
     let fault = Fault(detection: .late) { job, phase in
       phase == .probing(1) && job.request.image == evaluation.request.image
     }
-    let disturbed = try MemoryRun(inputs, Workers(fault: fault))
-    try await disturbed.finish()
-    #expect(try disturbed.store().retractions() == 1)
+    let tainted = try MemoryRun(inputs, Workers(fault: fault))
+    await #expect(throws: RunFailure.self) { try await tainted.finish() }
+    let clean = try MemoryRun(inputs)
+    _ = try RunStore(folder: clean.folder).importResults(from: tainted.folder)
+    try await clean.finish()
     let expected = try #require(try sound.store().result(of: evaluation.label))
-    #expect(try disturbed.store().result(of: evaluation.label) == expected)
-  }
-
-  @Test("warns if it keeps first instructions that a faulty worker may have written")
-  func retractedAfterBootstrapping() async throws {
-    for detection in [Fault.Detection.atOnce, .afterTraining] {
-      let fault = Fault(detection: detection) { _, phase in phase == .bootstrapping }
-      let run = try MemoryRun(Scenario.bootstrapping.inputs(), Workers(fault: fault))
-      try await run.finish()
-      let hasWarned = run.said.lines.contains { $0.contains("a faulty worker may have written") }
-      #expect(hasWarned == (detection == .afterTraining))
-    }
-  }
-
-  @Test("compares its students on the same validation items if a retraction adds an answer")
-  func pairedAfterRetraction() async throws {
-    let invalid = GenerationResult(saying: "neither")
-    let fault = Fault(detection: .afterTraining, result: invalid) { job, phase in
-      phase == .evaluating(0) && job.role == .teacher
-    }
-    let run = try MemoryRun(Scenario.taskWithVLM.inputs(), Workers(fault: fault))
-    let students = try await run.finish().scores.filter { $0.credits != nil }
-    try #require(students.count == 3)
-    #expect(students[1].items == students[0].items + 1)
-    #expect(students[1].credits?.count == students[0].credits?.count)
-  }
-
-  @Test("publishes no answer that is retracted after the last training run")
-  func retractedAtTheEnd() async throws {
-    let run = try MemoryRun(TinyInputs(images: 70, isClassifier: false, task: ""))
-    // The worker gives a wrong reply as the teacher and as the student before fine-tuning.
-    run.workers.fault = Fault(detection: .afterTraining) { _, phase in
-      phase == .evaluating(0) || phase == .answering(1)
-    }
-    let outcome = try await run.finish()
-    let store = try run.store()
-    let wrong = run.events.falsified
-    try #require(wrong.count == 3)
-    let taught = try #require(wrong.first { $0.label.array == .imageAnswers })
-    let image = try #require(outcome.trainingImages.first { $0.number == taught.label.index })
-
-    let answers = try #require(try RunAnswers.read(from: store))
-    #expect(answers.training.filter { $0.teacher == nil }.map(\.name) == [image.name])
-    let table = try String(contentsOfFile: run.folder + "/review.csv", encoding: .utf8)
-    #expect(table.contains("\"training\"") && !table.contains("\"\(image.name)\""))
-    #expect(outcome.verdict?.notes.contains { $0.contains("later found faulty") } == true)
-    // The verdict needs the replies about the validation set, so they are computed again.
-    for job in wrong where job.id != taught.id {
-      #expect(try store.result(of: job.label) == job.plausibleResult)
-    }
-    #expect(run.events.repeated == [])
+    #expect(try clean.store().result(of: evaluation.label) == expected)
   }
 
   @Test("for labeling keeps the selections that it has made when its budget changes")
@@ -339,11 +250,7 @@ struct ResumptionTests {
 }
 
 extension RunStore {
-  private struct Anything: Decodable {
-    init(from decoder: any Decoder) {}
-  }
-
   fileprivate func hasSelected(in phase: RunPhase) throws -> Bool {
-    try decision("selection \(phase.iteration ?? 0)") as Anything? != nil
+    try fact("selection \(phase.iteration ?? 0)") != nil
   }
 }

@@ -33,7 +33,7 @@ private struct Bench {
   }
 
   func start() async throws -> RunContext {
-    let run = try RunContext(store: store, cluster: MemoryCluster(store, workers, history))
+    let run = RunContext(store: store, cluster: try MemoryCluster(store, workers, history))
     try await run.enter(work)
     return run
   }
@@ -81,7 +81,7 @@ struct RunContextTests {
     #expect(shown == shown.sorted() && run.progress.figures.stage?.done == 200)
   }
 
-  @Test("decides once, even if the decision is nil")
+  @Test("computes a fact once, even if it is nil")
   func once() async throws {
     let bench = try Bench()
     for later in [1, 2] {
@@ -103,7 +103,7 @@ struct RunContextTests {
     #expect(bench.events.phases.map(\.name) == ["work", "first", "second"])
   }
 
-  @Test("stores no decision that a cancellation may have cut short")
+  @Test("stores no fact that a cancellation may have cut short")
   func cancelled() async throws {
     let bench = try Bench()
     let task = Task {
@@ -114,24 +114,6 @@ struct RunContextTests {
     }
     await #expect(throws: CancellationError.self) { try await task.value }
     #expect(try await bench.start().once("number") { 2 } == 2)
-  }
-
-  @Test("forgets its decisions after a retraction, and stores nothing until it starts again")
-  func retracted() async throws {
-    var bench = try Bench()
-    bench.workers.fault = Fault(detection: .late) { _, _ in true }
-    let stale = try await bench.start()
-    try await stale.ask(questions(3))
-    _ = try await stale.once("number") { 1 }
-    try bench.history.exposeSuspect(in: bench.store)
-    await #expect(throws: ResultsRetracted.self) { try await stale.once("number") { 2 } }
-    #expect(throws: ResultsRetracted.self) {
-      try stale.record([.assessment(of: InstructionID(1), iteration: 1, .unjudged(lastText: ""))])
-    }
-    let run = try await bench.start()
-    #expect(try await run.once("number") { 3 } == 3)
-    try await run.ask(questions(3))
-    #expect(try bench.answers() == ["q0", "q1", "q2"] && bench.events.computed.count == 3)
   }
 
   @Test("makes a training plan only once")
@@ -168,7 +150,8 @@ struct RunContextTests {
     let outlooks = bench.events.outlooks
     #expect(
       outlooks.first == JobOutlook(unsubmitted: 100, dependent: 7, activeArrays: [array.name]))
-    #expect(outlooks.last == JobOutlook(dependent: 7))
+    #expect(outlooks.last == JobOutlook(dependent: 7, usesResults: true))
+    #expect(outlooks.count(where: \.usesResults) == 1)
   }
 
   @Test("sends only the missing requests after a restart, and awaits the unfinished ones")

@@ -103,7 +103,7 @@ struct TaskRecipeTests {
     let run = try MemoryRun(Scenario.activeLearning.inputs())
     run.settings.trainOn = .new
     let outcome = try await run.finish()
-    let fitted: FittedClassifier? = try run.store().decision(RunPhase.probing(3).name)
+    let fitted: FittedClassifier? = try run.store().value(RunPhase.probing(3).name)
     #expect(fitted?.samples == outcome.trainingImages.count)
   }
 

@@ -16,7 +16,8 @@ struct SimulationTests {
       reached += outcome.counts
     }
     // A lying worker and a faulty one have their own tests.
-    for (name, count) in reached.named where !["forged", "retractions"].contains(name) {
+    let others = ["forged", "faulty workers", "runs repaired", "runs tainted", "faults undetected"]
+    for (name, count) in reached.named where !others.contains(name) {
       #expect(count > 0, "no \(name)")
     }
     #expect(reached.membersFailed == 0)
@@ -198,8 +199,12 @@ private let hunts: [Hunt] = [
   Hunt(.forgetDecisions, by: .decidedTwice),
   Hunt(.forgetDiscards, by: .jobLeftBehind),
   Hunt(.loseTexts, by: .misdelivered),
-  Hunt(.keepDerivedDecisions, by: .decisionDiffers, faults: .wrongResults),
-  Hunt(.keepRetractedResults, by: .weightsDiffer, faults: .wrongResults),
+  Hunt(.forgetUsedResults, by: .decisionDiffers, faults: .wrongResults),
+  Hunt(.forgetUsedGradients, by: .weightsDiffer, faults: .wrongResults),
+  Hunt(.forgetTaint, by: .weightsDiffer, faults: .wrongResults),
+  Hunt(.keepUnverifiedResults, by: .weightsDiffer, faults: .wrongResults),
+  Hunt(.forgetRollbacks, by: .weightsDiffer, faults: .wrongResults),
+  Hunt(.misreadResults, by: .honestBlamed, faults: .wrongResults),
   Hunt(.miscountSteps, by: .stepOutOfOrder),
   Hunt(.forgetJobNumbers, by: .jobNumberReused),
   Hunt(

@@ -5,33 +5,33 @@ import Testing
 
 @Suite("A faulty worker")
 struct WrongResultTests {
-  @Test("is identified when every result is verified, and does not change the student")
-  func allConfirmed() {
-    var named = 0
-    var retractions = 0
-    let seeds: ClosedRange<UInt64> = 1...100
+  /// The counts of these histories, each of which has to keep every invariant.
+  private func counts(of seeds: some Sequence<UInt64>, _ faults: FaultSet) -> SimulationCounts {
+    var counts = SimulationCounts()
     for seed in seeds {
-      let outcome = simulate(seed: seed, faults: .wrongResults)
-      #expect(outcome.violations.isEmpty, "\(outcome.violations) \(outcome.replayCommand)")
-      named += outcome.counts.faultyWorkers
-      retractions += outcome.counts.retractions
+      let outcome = simulate(seed: seed, faults: faults)
+      #expect(outcome.violations == [], "seed \(seed)")
+      counts += outcome.counts
     }
-    // In a few small runs, it corrupts no result.
-    #expect((90...100).contains(named))
-    #expect(retractions >= 20)
+    return counts
   }
 
-  /// With odd seeds, results are accepted without a second worker, and so have to be retracted.
+  @Test("neither stops the run nor changes the student if every result is verified")
+  func allVerified() {
+    let counts = counts(of: stride(from: 2, through: 100, by: 2), .wrongResults)
+    // In a few small runs, it corrupts no result.
+    #expect((42...50).contains(counts.faultyWorkers))
+    #expect(counts.tainted == 0 && counts.undetected == 0)
+  }
+
+  /// With odd seeds, half of the results are accepted without a second worker.
   @Test(
-    "does not change the student either if the coordinator crashes before or after a retraction")
-  func withCrashes() {
-    var retractions = 0
-    for seed: UInt64 in stride(from: 1, to: 60, by: 2) {
-      let outcome = simulate(seed: seed, faults: [.wrongResults, .coordinatorCrashes, .slowDisk])
-      #expect(outcome.violations == [], "seed \(seed)")
-      retractions += outcome.counts.retractions
-    }
-    #expect(retractions >= 10)
+    "stops a run that has used its unverified work, and a clean run then has the right student",
+    arguments: [[], [.coordinatorCrashes, .slowDisk], [.coordinatorCrashes, .workerCrashes]]
+      as [FaultSet])
+  func halfVerified(others: FaultSet) {
+    let counts = counts(of: stride(from: 1, to: 80, by: 2), others.union(.wrongResults))
+    #expect(counts.tainted >= 10 && counts.repaired >= 1 && counts.undetected == 0)
   }
 
   /// The worker corrupts 2 % of its results, and 1 % of all results are verified.

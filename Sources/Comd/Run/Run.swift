@@ -177,6 +177,14 @@ public struct Run: Sendable {
   package func start(_ workers: LocalCluster.Workers, threads threadsPerWorker: Int) async throws
     -> Result
   {
+    try await unlessTainted(clusterKeys: nil) {
+      try await runLocally(workers, threads: threadsPerWorker)
+    }
+  }
+
+  private func runLocally(_ workers: LocalCluster.Workers, threads threadsPerWorker: Int)
+    async throws -> Result
+  {
     let began = ContinuousClock.now
     var local = LocalCluster(
       folder: folder, workers: workers, threads: threadsPerWorker, reporter: reporter)
@@ -212,13 +220,15 @@ public struct Run: Sendable {
     -> Result
   {
     guard let configFile else { preconditionFailure("a trial run has only local workers") }
-    let service = try await choosingInput().coordinator(
-      keys: keys ?? keysFolder(beside: configFile.path), allowsOtherPorts: false)
-    return try result(
-      await stoppingGracefully {
-        try await service.run(
-          stop: $0, onListening: { _, _ in onListening() }, onProgress: reporter.onStatus)
-      })
+    let keys = keys ?? keysFolder(beside: configFile.path)
+    return try await unlessTainted(clusterKeys: keys) {
+      let service = try await choosingInput().coordinator(keys: keys, allowsOtherPorts: false)
+      return try result(
+        await stoppingGracefully {
+          try await service.run(
+            stop: $0, onListening: { _, _ in onListening() }, onProgress: reporter.onStatus)
+        })
+    }
   }
 
   private func coordinator(keys: String, allowsOtherPorts: Bool)

@@ -3,7 +3,7 @@
 /// The state machines emit changes; the store applies all changes of a turn in one transaction and
 /// can restore them as a `RestoredRun`. Each change is idempotent.
 public enum Change: Hashable, Sendable {
-  /// A phase begins. Its jobs are those from `firstJob` on.
+  /// A phase begins. Its jobs are those from `firstJob` on, and all earlier results count as used.
   case phase(RunPhase, firstJob: JobID)
   case jobsCreated([Job])
   /// The job is leased; the attempt number is never used again.
@@ -23,6 +23,8 @@ public enum Change: Hashable, Sendable {
   case quarantined(JobID)
   /// The job has no result and is no longer needed.
   case discarded(JobID)
+  /// From now on, the recipe may read the results of all jobs up to this one.
+  case resultsUsed(throughJob: JobID)
   /// A worker has completed a job with this model, so later failures are not the fault of its
   /// files.
   case modelWorked(Digest)
@@ -42,14 +44,15 @@ public enum Change: Hashable, Sendable {
   /// A shard of the state after `step` steps is stored; it counts once all of them are.
   case shardSaved(TrainingID, step: Int, SavedShard)
   case checkpointed(TrainingID, TrainingCheckpoint)
+  /// The training run that is finishing has unconfirmed gradients from these workers.
+  case gradientsUsed(from: [String])
   case trainingFinished(TrainingExport)
   case workerJoined(WorkerID, kernelSet: String)
   case workerLeft(WorkerID, reason: String)
   /// The compute time of a worker so far.
   case workerBusy(WorkerID, milliseconds: Int64)
   /// The worker is faulty (silent data corruption) and is revoked. Its unconfirmed results are
-  /// retracted. If there are any, the store also forgets everything that the recipe has derived
-  /// from results since the last finished training run.
+  /// removed. If any of its unconfirmed results or gradients are used, the run is tainted.
   case distrusted(worker: String)
 }
 
@@ -125,9 +128,6 @@ public struct RestoredTraining: Hashable, Sendable {
   public var firstUnconfirmed: Int?
   /// Names of the workers that may have computed it: all that had joined the run.
   public var workers: Set<String> = []
-  /// The run has rolled back to before this training run. It will be planned again, and its next
-  /// attempt number must be higher than `attempt`.
-  public var isVoid = false
   public init(
     plan: TrainingPlan, attempt: UInt64, stepsCommitted: Int, lastTotals: StepTotals?,
     export: TrainingExport?
@@ -155,11 +155,13 @@ public struct RestoredRun: Hashable, Sendable {
   /// The sorted names of the workers that were members when the coordinator stopped. They may still
   /// be running.
   public var present: [String]
+  /// The faulty workers whose unconfirmed work the run has used.
+  public var taintedBy: [String]
 
   public init(
     phase: RunPhase = .preparing, jobs: [RestoredJob] = [], jobsDone: Int = 0,
     jobsCreated: Int64 = 0, trainings: [RestoredTraining] = [], workingModels: [Digest] = [],
-    present: [String] = []
+    present: [String] = [], taintedBy: [String] = []
   ) {
     self.phase = phase
     self.jobs = jobs
@@ -168,5 +170,6 @@ public struct RestoredRun: Hashable, Sendable {
     self.trainings = trainings
     self.workingModels = workingModels
     self.present = present
+    self.taintedBy = taintedBy
   }
 }

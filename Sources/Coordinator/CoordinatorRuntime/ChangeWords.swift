@@ -19,6 +19,7 @@ extension Change {
       "\(report.jobAttempt) from \(worker) \(equal ? "equals" : "differs from") the accepted one"
     case .quarantined(let job): "\(job) quarantined"
     case .discarded(let job): "\(job) discarded"
+    case .resultsUsed(let job): "results up to \(job) used"
     case .modelWorked(let model): "model \(model) works"
     case .trainingPlanned(let plan): "\(plan.training) planned, \(plan.stepsTotal) steps"
     case .attemptOpened(let training, let attempt): "\(training) attempt \(attempt) opened"
@@ -32,6 +33,7 @@ extension Change {
       "\(training) shard \(saved.shard) after step \(step) saved"
     case .checkpointed(let training, let checkpoint):
       "\(training) checkpoint at step \(checkpoint.step)"
+    case .gradientsUsed(let names): "unverified gradients of \(names.joined(separator: ", ")) used"
     case .trainingFinished(let export): "\(export.training) gave model \(export.model)"
     case .workerJoined(let worker, _): "\(worker) joined"
     case .workerLeft(let worker, let reason): "\(worker) left: \(reason)"
@@ -43,7 +45,7 @@ extension Change {
   /// Whether older checkpoints may have become obsolete.
   var makesStatesOld: Bool {
     switch self {
-    case .checkpointed, .trainingFinished, .distrusted, .rolledBack(_, _, toBeginning: true): true
+    case .checkpointed, .trainingFinished, .rolledBack(_, _, toBeginning: true): true
     default: false
     }
   }

@@ -1,32 +1,34 @@
 package import ComdCoordinatorCore
 package import ComdDomain
 import ComdExecutors
-import ComdStore
+
+/// The state machine has been replaced, so the recipe has to run from the top.
+struct Restarted: Error {}
 
 /// What the state machine has for the recipe, until the recipe takes it.
 struct RecipeInbox {
   var jobs: [EndedJob] = []
   var student: TrainingExport?
-  /// `RunFailure` or `ResultsRetracted`, which each of the recipe's calls then throws.
+  /// `RunFailure` or `Restarted`, which each of the recipe's calls then throws.
   var interruption: (any Error)?
 }
 
 // The recipe's calls become events of the state machine.
 extension ClusterLoop: Cluster {
-  /// Runs a recipe to its end, and again from the top whenever results have been retracted.
+  /// Runs a recipe to its end, and again from the top whenever a faulty worker is excluded.
   ///
   /// It has a thread of its own, because a recipe reads files and computes without suspending.
+  ///
+  /// - Throws: the recipe's error, or `RunFailure.tainted`.
   package nonisolated func run(_ recipe: @Sendable (RunContext) async throws -> Void) async throws {
     try await withTaskExecutorPreference(ThreadExecutor(label: "recipe")) {
       while true {
-        await forgetRetraction()
+        try await beginRecipe()
         do {
           return try await recipe(RunContext(store: store, cluster: self, progress: recipeProgress))
-        } catch is ResultsRetracted {
-          continue
         } catch {
-          // A recipe may also fail over something that was retracted while it was reading.
-          guard await inbox.interruption is ResultsRetracted else { throw error }
+          // A recipe may have wrapped `Restarted` in an error of its own.
+          guard await inbox.interruption is Restarted else { throw error }
         }
       }
     }
@@ -58,8 +60,9 @@ extension ClusterLoop: Cluster {
 
   package func summary() -> PhaseSummary { machine.summary }
 
-  private func forgetRetraction() {
-    if inbox.interruption is ResultsRetracted { inbox.interruption = nil }
+  private func beginRecipe() throws {
+    if let failure = machine.failure { throw failure }
+    inbox.interruption = nil
   }
 
   private func handleForRecipe(_ event: Event) throws {

@@ -233,7 +233,7 @@ package actor ClusterLoop: WorkerHost {
     machine = try restore()
     start = .now
     noted = nil
-    inbox = RecipeInbox(interruption: ResultsRetracted())
+    inbox = RecipeInbox(interruption: Restarted())
     inboxChanged.raise()
     if try store.fact(Fact.paused) == "true" { try handle(.command(.pause)) }
   }

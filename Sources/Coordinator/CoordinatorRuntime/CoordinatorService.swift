@@ -20,7 +20,7 @@ public enum RunEnd: Hashable, Sendable {
 /// does not know which recipe that is.
 package protocol RunProgram: Sendable {
   /// Runs the recipe from the top, enters `RunPhase.finished`, and writes the run's files. It is
-  /// called again after `ResultsRetracted`.
+  /// called again when a faulty worker has been excluded, as after a crash.
   ///
   /// - Parameter endpoints: those that serve some of the run's models; nil in tests without any.
   func run(in context: RunContext, endpoints: ModelServices?) async throws

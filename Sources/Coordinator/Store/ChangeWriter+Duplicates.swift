@@ -2,7 +2,7 @@ import ComdDomain
 
 // A job has one accepted result, which is in `results`. The table `duplicates` has the others:
 // those that arrive later, and those that wait for a second worker to confirm them. An equal
-// duplicate is the evidence that protects a result from a `Retraction`.
+// duplicate is the evidence that protects a result from an `Exclusion`.
 
 extension ChangeWriter {
   /// Stores a result of a job that already has one. Its content is kept only if it differs.

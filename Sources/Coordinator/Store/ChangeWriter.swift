@@ -15,6 +15,7 @@ struct ChangeWriter {
       try db.run(
         "UPDATE run SET phase = ?, iteration = ?, phase_start = ?",
         [phase.kind, phase.iteration, firstJob.number])
+      try markResultsUsed(throughJob: firstJob.number - 1)
     case .jobsCreated(let jobs):
       for job in jobs { try create(job) }
     case .leased(let job, let attempt, let worker):
@@ -29,6 +30,7 @@ struct ChangeWriter {
       try db.run(JobTransition.quarantine, [job.number])
       try compareUnconfirmed(job, result: nil)
     case .discarded(let job): try db.run(JobTransition.discardIfUnfinished, [job.number])
+    case .resultsUsed(let job): try markResultsUsed(throughJob: job.number)
     case .modelWorked(let model):
       try db.run("INSERT OR IGNORE INTO working_models VALUES (?)", [model])
     case .trainingPlanned(let plan): try keep(plan)
@@ -43,7 +45,7 @@ struct ChangeWriter {
         SET attempt = max(attempt, ?2), rollback_attempt = max(rollback_attempt, ?2)
         WHERE iteration = ?1
         """, [training.iteration, attempt])
-      if toBeginning { try db.detachCheckpoints(of: training) }
+      if toBeginning { try detachCheckpoints(of: training) }
     case .stepCommitted(let training, let step, let totals):
       // SQLite stores NaN as NULL.
       try db.run(
@@ -71,6 +73,10 @@ struct ChangeWriter {
       try db.run(
         "INSERT OR IGNORE INTO checkpoints VALUES (?, ?, ?, ?)",
         [training.iteration, checkpoint.step, checkpoint.state, now])
+    case .gradientsUsed(let names):
+      for name in names {
+        try db.run("UPDATE workers SET gradients_used = 1 WHERE name = ?", [name])
+      }
     case .trainingFinished(let export): try finish(export)
     case .workerJoined(let worker, let kernelSet): try join(worker, kernelSet: kernelSet)
     case .workerLeft(let worker, let reason):
@@ -81,18 +87,20 @@ struct ChangeWriter {
       try db.run(
         "UPDATE workers SET busy_ms = max(busy_ms, ?) WHERE id = ?",
         [milliseconds, try row(of: worker)])
-    case .distrusted(let worker): try Retraction(of: worker, in: db).perform()
+    case .distrusted(let worker): try Exclusion(of: worker, in: db).perform()
     }
   }
 
-  /// From now on, a retraction keeps everything that has been stored so far.
+  private func markResultsUsed(throughJob number: Int64) throws {
+    try db.run("UPDATE run SET last_used_job = ?1 WHERE last_used_job < ?1", [number])
+  }
+
   private func finish(_ export: TrainingExport) throws {
-    let finished = try db.run(
+    try db.run(
       """
       UPDATE trainings SET export_model = ?, export_weights = ?
       WHERE iteration = ? AND export_model IS NULL
       """, [export.model, export.weights, export.training.iteration])
-    if finished > 0 { try db.run("UPDATE run SET derived_start = \(nextJob)") }
   }
 
   private func create(_ job: Job) throws {
@@ -170,10 +178,9 @@ struct ChangeWriter {
   private func keep(_ plan: TrainingPlan) throws {
     try db.run(
       """
-      INSERT INTO trainings
+      INSERT OR IGNORE INTO trainings
         (iteration, model, dataset, steps_total, arguments, planned_step, planned_state)
-      VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (iteration) DO UPDATE SET model = ?2, dataset = ?3,
-        steps_total = ?4, arguments = ?5, planned_step = ?6, planned_state = ?7, void = 0
+      VALUES (?, ?, ?, ?, ?, ?, ?)
       """,
       [
         plan.training.iteration, plan.model, plan.dataset, plan.stepsTotal, encode(plan.arguments),
@@ -209,22 +216,17 @@ struct ChangeWriter {
     workers[worker] = row
     return row
   }
-}
 
-extension Database {
   /// Detaches a training run's checkpoints by moving them to an unused training number. Their blobs
   /// are then removed with those of old checkpoints.
-  func detachCheckpoints(of training: TrainingID) throws {
+  private func detachCheckpoints(of training: TrainingID) throws {
     for table in ["checkpoints", "saved_segments"] {
-      try run(
+      try db.run(
         "UPDATE OR REPLACE \(table) SET training = -1 - training WHERE training = ?",
         [training.iteration])
     }
-    try run(
+    try db.run(
       "UPDATE trainings SET planned_step = NULL, planned_state = NULL WHERE iteration = ?",
       [training.iteration])
   }
 }
-
-/// The number that the next job will get.
-let nextJob = "(SELECT coalesce(max(id), 0) + 1 FROM jobs)"

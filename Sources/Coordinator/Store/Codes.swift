@@ -4,15 +4,13 @@ import Foundation
 // How domain values are stored in columns. The codes are part of the schema: add new ones, but
 // never change existing ones.
 
-/// The column `state` of `job_states`. `JobTransition` and `Retraction` change it.
+/// The column `state` of `job_states`. `JobTransition` and `Exclusion` change it.
 enum JobStateCode: Int {
   case open = 0
   case leased, done, quarantined
   /// The job is no longer needed, a limit has declined it, a restart has ended its quarantine, or
-  /// it was derived from the results of a faulty worker.
+  /// its result came from a faulty worker.
   case discarded
-  /// The job was done, but by a worker that has since been found faulty.
-  case retracted
 }
 
 /// The column `outcome` of `attempts`, which is NULL until the attempt has ended.

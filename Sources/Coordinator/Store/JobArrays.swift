@@ -6,8 +6,6 @@ public struct StoredJob: Hashable, Sendable {
     case unfinished
     case done(GenerationResult)
     case quarantined
-    /// Its result came from a worker that has since been found faulty.
-    case retracted
   }
 
   public var id: JobID
@@ -35,9 +33,9 @@ extension RunStore {
     }
   }
 
-  /// The indices whose job has a valid result or was quarantined, unless it has to be rechecked.
+  /// The indices whose job has a result or was quarantined.
   public func endedIndices(of array: JobArray) throws(StoreError) -> Set<Int> {
-    try indices(of: array, where: "s.state IN (\(code: .done, .quarantined)) AND NOT s.recheck")
+    try indices(of: array, where: "s.state IN (\(code: .done, .quarantined))")
   }
 
   /// The indices whose job was quarantined.
@@ -45,33 +43,27 @@ extension RunStore {
     try indices(of: array, where: "s.state = \(code: .quarantined)")
   }
 
-  /// The results of an array's jobs, by index. A retracted result is missing until the recipe has
-  /// asked for it again.
-  ///
-  /// - Parameter evenRetracted: only to describe what a finished training run has learned from.
-  public func results(of array: JobArray, evenRetracted: Bool = false) throws(StoreError)
-    -> [Int: GenerationResult]
-  {
-    let states = evenRetracted ? "\(code: .done, .retracted)" : "\(code: .done)"
-    return try read { db in
+  /// The results of an array's jobs, by index.
+  public func results(of array: JobArray) throws(StoreError) -> [Int: GenerationResult] {
+    try read { db in
       var results: [Int: GenerationResult] = [:]
       _ = try db.rows(
         """
         SELECT j.item, \(resultColumns) FROM \(jobsWithResults)
-        WHERE j.array = ? AND s.state IN (\(states)) ORDER BY j.item, j.id
+        WHERE j.array = ? AND s.state = \(code: .done) ORDER BY j.item, j.id
         """, [array.name]
       ) { results[try $0.integer(0, in: .jobIndices)] = try $0.result(from: 1) }
       return results
     }
   }
 
-  /// The result of one job; nil if it has none, or a retracted one.
+  /// The result of one job; nil if it has none.
   public func result(of label: JobLabel) throws(StoreError) -> GenerationResult? {
     try read { try $0.result(of: label) }
   }
 
-  /// Discards jobs whose labels now stand for other requests, or whose results are retracted. An
-  /// unfinished one may still be computed, but its outcome is then not that of its label.
+  /// Discards jobs whose labels now stand for other requests. An unfinished one may still be
+  /// computed, but its outcome is then not that of its label.
   public func discard(_ jobs: [JobID]) throws(StoreError) {
     if jobs.isEmpty { return }
     try write { db in
@@ -101,7 +93,6 @@ private func storedJob(_ fields: Fields) throws -> StoredJob {
     switch JobStateCode(rawValue: try fields.integer(2, in: .counts)) {
     case .open, .leased: .unfinished
     case .done: .done(try fields.result(from: 3))
-    case .retracted: .retracted
     case .quarantined: .quarantined
     case .discarded, nil: throw fields.damaged(2)
     }

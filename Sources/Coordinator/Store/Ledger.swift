@@ -148,8 +148,8 @@ public struct Ledger: Sendable {
     }
   }
 
-  /// Stores results that a recipe has computed from other results. They replace those that it has
-  /// computed before, whose inputs may have been retracted since.
+  /// Stores results that a recipe has computed from other results. They replace imported ones,
+  /// whose inputs may have come from a faulty worker.
   public func keep(derived results: [(address: Digest, result: GenerationResult)])
     throws(StoreError)
   {

@@ -9,7 +9,7 @@ extension Database {
       phase: try phase(), jobs: try jobs(), jobsDone: try count(jobsDone),
       jobsCreated: Int64(try count("SELECT max(id) FROM jobs")), trainings: try trainings(),
       workingModels: try rows("SELECT model FROM working_models") { try $0.digest(0) },
-      present: try present())
+      present: try present(), taintedBy: try taintingWorkers())
   }
 
   private static let isOfPhase = "job >= (SELECT phase_start FROM run)"
@@ -67,7 +67,7 @@ extension Database {
     case .open: return .open
     case .leased:
       return .leased(to: WorkerID(name: try fields.text(9), incarnation: try fields.word(10)))
-    case .done, .discarded, .retracted, nil: throw fields.damaged(7)
+    case .done, .discarded, nil: throw fields.damaged(7)
     case .quarantined: return .quarantined
     }
   }

@@ -10,14 +10,13 @@ extension Database {
     let names = try rows("SELECT DISTINCT name FROM workers WHERE joined IS NOT NULL") {
       try $0.text(0)
     }
-    return try rows("SELECT iteration, attempt, void FROM trainings ORDER BY iteration") { fields in
+    return try rows("SELECT iteration, attempt FROM trainings ORDER BY iteration") { fields in
       let training = TrainingID(iteration: try fields.integer(0, in: .iterations))
       let attempt = UInt64(try fields.integer(1, in: .counters))
       let plan = try plan(of: training)
       var restored = try RestoredTraining(
         plan: plan, attempt: attempt, stepsCommitted: stepsCommitted(in: training),
         lastTotals: lastTotals(of: plan), export: export(of: training))
-      restored.isVoid = try fields.flag(2)
       restored.position = try positionSinceRollback(of: plan)
       restored.firstUnconfirmed = try firstUnconfirmedStep(of: training)
       restored.validationLosses = try validationLosses(of: plan)

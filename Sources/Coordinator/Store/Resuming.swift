@@ -11,7 +11,7 @@ extension RunStore {
     try write { db in
       try db.transaction {
         let phase = try db.phase().name
-        let isFinished = try db.count("SELECT count(*) FROM decisions WHERE name = ?", [phase]) > 0
+        let isFinished = try db.fact(phase) != nil
         if isFinished { return 0 }
         let jobs = try db.quarantinedGenerations()
         if jobs.isEmpty { return 0 }
@@ -21,6 +21,20 @@ extension RunStore {
           "DELETE FROM events WHERE kind = ? AND subject = ?", [HistoryEvent.quarantine, phase])
         return jobs.count
       }
+    }
+  }
+
+  /// Discards the unfinished jobs of the interrupted phase, because the settings that their
+  /// requests were built from have changed.
+  ///
+  /// - Precondition: no state machine has been restored from the store yet.
+  public func discardUnfinishedJobs() throws(StoreError) {
+    try write { db in
+      try db.run(
+        """
+        UPDATE job_states SET state = \(code: .discarded), holder = NULL
+        WHERE state IN (\(code: .open, .leased))
+        """)
     }
   }
 

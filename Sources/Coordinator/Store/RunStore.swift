@@ -212,27 +212,6 @@ public final class RunStore: Sendable {
     }
   }
 
-  // Facts: a key-value store for short strings, such as the digest of the settings.
-
-  public func setFact(_ key: String, _ value: String) throws(StoreError) {
-    try write { try $0.setFact(key, value) }
-  }
-
-  public func fact(_ key: String) throws(StoreError) -> String? {
-    try read { db in try db.fact(key) }
-  }
-
-  /// Decodes a fact from JSON.
-  public func value<Value: Decodable>(_ key: String) throws -> Value? {
-    try fact(key).map { try JSONDecoder().decode(Value.self, from: Data($0.utf8)) }
-  }
-
-  public func setValue(_ key: String, _ value: some Encodable) throws {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .sortedKeys
-    try setFact(key, String(decoding: encoder.encode(value), as: UTF8.self))
-  }
-
   /// Changes the list in one statement, because commits add faulty workers to it meanwhile.
   public func setRevoked(_ worker: String, _ isRevoked: Bool) throws(StoreError) {
     _ = try write { db in
@@ -243,18 +222,6 @@ public final class RunStore: Sendable {
           UNION SELECT ?2 WHERE ?3)
         """, [revokedWorkersFact, worker, isRevoked])
     }
-  }
-
-  /// Decodes a large JSON value from the blob whose digest the fact holds.
-  public func largeValue<Value: Decodable>(_ key: String) throws -> Value? {
-    guard let blob = try fact(key).flatMap({ Digest(hex: $0) }) else { return nil }
-    return try JSONDecoder().decode(Value.self, from: Data(blobs.read(blob)))
-  }
-
-  public func setLargeValue(_ key: String, _ value: some Encodable) throws {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .sortedKeys
-    try setFact(key, blobs.put([UInt8](encoder.encode(value))).hex)
   }
 
   /// The run's kernel set: that of imported results, otherwise that of most workers; nil until a
@@ -288,6 +255,10 @@ public final class RunStore: Sendable {
     }
   }
 }
+
+/// Holds for a row of `results` that can be imported. comd 3.0 kept the rows of a faulty worker's
+/// results, with an address that is too short to be a digest.
+private let isInLedger = "(length(address) = 32)"
 
 /// The fact that holds the kernel set of imported results.
 private let kernelSetFact = "kernel_set"
@@ -337,16 +308,5 @@ extension Database {
     let version = try count("PRAGMA user_version")
     if use.allows(version) { return true }
     throw StoreError.otherVersion(folder: folder, format: version)
-  }
-
-  func fact(_ key: String) throws -> String? {
-    try rows("SELECT value FROM facts WHERE key = ?", [key]) { try $0.text(0) }.first
-  }
-
-  func setFact(_ key: String, _ value: String) throws {
-    // Each start sets some facts again, which then needs no sync.
-    try run(
-      "INSERT INTO facts VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2 WHERE value <> ?2",
-      [key, value])
   }
 }

@@ -3,22 +3,12 @@ import ComdDomain
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is never modified. comd 1.x wrote 16 to 18.
-let schemaVersion = 24
+let schemaVersion = 25
 
 /// The format version of comd 2.0. A new run can import the results of such a run and read its
 /// facts, because the tables `results`, `facts`, `workers` and `evaluations` have kept their
 /// columns.
 let importableSchemaVersion = 22
-
-/// The number of finished training runs. Each row that a recipe writes stores it in the column
-/// `after_training`, which tells a `Retraction` what has been derived since the last one.
-let finishedTrainings = "(SELECT count(*) FROM trainings WHERE export_model IS NOT NULL)"
-
-/// The tables that have the column `after_training`.
-let derivedTables = [
-  "decisions", "instructions", "instruction_details", "training_images", "assessments", "proposals",
-  "evaluations", "evaluation_categories",
-]
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
@@ -26,28 +16,26 @@ let disagreement = "abs(first_teacher - first_student - second_teacher + second_
 /// - `jobs` holds the large, constant part of a job, `job_states` the small, changing part, so that
 ///   a commit rewrites few pages.
 /// - Times are milliseconds since 1970, digests blobs of 32 bytes, tokens little-endian i32.
-/// - A job's `state` is a `JobStateCode`. With `recheck`, its quarantine has outlasted a
-///   retraction, so a recipe has to compare its request with the one that it has now.
-/// - In `run`, `phase_start` is the first job of the phase, and `derived_start` the first job after
-///   the last finished training run.
+/// - A job's `state` is a `JobStateCode`.
+/// - In `run`, `phase_start` is the first job of the phase, and `last_used_job` the last job whose
+///   result the recipe may have read.
 /// - For `probabilities` see `StoredProbabilities`, for `credits` `EvaluationScore.credits`.
 /// - An attempt's `outcome` is an `OutcomeCode`, and a duplicate's `comparison` a `ComparisonCode`.
-/// - `workers` has a row for each process.
+/// - `workers` has a row for each process. With `gradients_used`, a finished training run has
+///   unverified gradients from that worker.
 let tables = clusterTables + Ledger.tables + recordTables
 
 private let clusterTables = """
   CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
   CREATE TABLE run (
     id INTEGER PRIMARY KEY CHECK (id = 1), phase TEXT NOT NULL, iteration INTEGER,
-    phase_start INTEGER NOT NULL, derived_start INTEGER NOT NULL, retractions INTEGER NOT NULL);
-  INSERT INTO run VALUES (1, '\(RunPhase.preparing.kind)', NULL, 1, 1, 0);
-  CREATE TABLE decisions (
-    name TEXT PRIMARY KEY, value BLOB NOT NULL, after_training INTEGER NOT NULL);
+    phase_start INTEGER NOT NULL, last_used_job INTEGER NOT NULL);
+  INSERT INTO run VALUES (1, '\(RunPhase.preparing.kind)', NULL, 1, 0);
   CREATE TABLE working_models (model BLOB PRIMARY KEY) WITHOUT ROWID;
   CREATE TABLE workers (
     id INTEGER PRIMARY KEY, name TEXT NOT NULL, incarnation INTEGER NOT NULL, kernel_set TEXT,
     joined INTEGER, left INTEGER, reason TEXT, busy_ms INTEGER NOT NULL DEFAULT 0,
-    UNIQUE (name, incarnation));
+    gradients_used INTEGER NOT NULL DEFAULT 0, UNIQUE (name, incarnation));
 
   CREATE TABLE jobs (
     id INTEGER PRIMARY KEY, array TEXT NOT NULL, item INTEGER NOT NULL, role TEXT NOT NULL,
@@ -55,7 +43,7 @@ private let clusterTables = """
   CREATE INDEX jobs_label ON jobs (array, item);
   CREATE TABLE job_states (
     job INTEGER PRIMARY KEY, state INTEGER NOT NULL, attempts INTEGER NOT NULL, holder INTEGER,
-    accepted_attempt INTEGER, result INTEGER, recheck INTEGER NOT NULL DEFAULT 0);
+    accepted_attempt INTEGER, result INTEGER);
   CREATE TABLE attempts (
     job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER, leased INTEGER,
     outcome INTEGER, reporter INTEGER, ended INTEGER, reason TEXT,
@@ -72,8 +60,7 @@ private let clusterTables = """
     steps_total INTEGER NOT NULL, arguments BLOB NOT NULL, planned_step INTEGER, planned_state BLOB,
     attempt INTEGER NOT NULL DEFAULT 0, -- the highest that has been opened
     export_model BLOB, export_weights BLOB,
-    rollback_attempt INTEGER NOT NULL DEFAULT 0, -- that of the last rollback, or 0
-    void INTEGER NOT NULL DEFAULT 0); -- whether it is to be planned again
+    rollback_attempt INTEGER NOT NULL DEFAULT 0); -- that of the last rollback, or 0
 
   CREATE TABLE steps (
     training INTEGER NOT NULL, step INTEGER NOT NULL, loss REAL,
@@ -101,35 +88,35 @@ private let clusterTables = """
   CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
   """
 
-/// The tables that recipes fill with `Record`s. The coordinator only displays them.
+/// The tables to which recipes append `Record`s. The coordinator only displays them.
 private let recordTables = """
   CREATE TABLE instructions (
     id INTEGER PRIMARY KEY, image BLOB, text TEXT NOT NULL, task TEXT NOT NULL, record TEXT,
-    turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL, after_training INTEGER);
+    turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL);
   CREATE INDEX instructions_tuning ON instructions (tuning);
   -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
   CREATE TABLE instruction_details (
-    instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT, after_training INTEGER);
+    instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT);
   CREATE TABLE training_images (
     number INTEGER PRIMARY KEY, iteration INTEGER NOT NULL, name TEXT NOT NULL,
-    digest BLOB NOT NULL, label TEXT, after_training INTEGER);
+    digest BLOB NOT NULL, label TEXT);
   CREATE TABLE assessments (
     instruction INTEGER NOT NULL, iteration INTEGER NOT NULL, first_teacher REAL,
     first_student REAL, second_teacher REAL, second_student REAL, difficulty REAL,
-    difficult INTEGER, last_text TEXT, after_training INTEGER,
+    difficult INTEGER, last_text TEXT,
     PRIMARY KEY (iteration, instruction)) WITHOUT ROWID;
   CREATE TABLE proposals (
     source INTEGER NOT NULL, iteration INTEGER NOT NULL, number INTEGER NOT NULL,
-    outcome INTEGER NOT NULL, instruction INTEGER, rouge_l REAL, form TEXT, after_training INTEGER,
+    outcome INTEGER NOT NULL, instruction INTEGER, rouge_l REAL, form TEXT,
     PRIMARY KEY (iteration, source, number)) WITHOUT ROWID;
   CREATE TABLE evaluations (
     iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB, after_training INTEGER,
+    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB,
     PRIMARY KEY (iteration, eval_set, subject)) WITHOUT ROWID;
   CREATE TABLE evaluation_categories (
     iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
     place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
-    after_training INTEGER, PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
+    PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
 
   -- For the dashboard, which has to search millions of instructions quickly.
   CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)
@@ -140,8 +127,5 @@ private let recordTables = """
     USING fts5 (text, content = 'instructions', content_rowid = 'id', detail = 'none');
   CREATE TRIGGER instructions_words AFTER INSERT ON instructions BEGIN
     INSERT INTO question_words (rowid, text) VALUES (new.id, new.text);
-  END;
-  CREATE TRIGGER instructions_words_gone AFTER DELETE ON instructions BEGIN
-    INSERT INTO question_words (question_words, rowid, text) VALUES ('delete', old.id, old.text);
   END;
   """

@@ -1,8 +1,7 @@
-import ComdCoordinatorRuntime
+package import ComdCoordinatorRuntime
 import ComdDomain
 
-// The names under which the recipes store a run's inputs and figures for its report. Unlike a
-// decision, a fact is not deleted when results are retracted.
+// The names under which the recipes store a run's inputs and figures for its report.
 extension Fact {
   /// The digest of each setting and input file that the run was started with.
   static let pinned = "pinned"
@@ -23,14 +22,12 @@ extension Fact {
   static let knownAnswers = "known_answers"
   /// The digest of the images for which first instructions were last requested.
   static let bootstrapImages = "bootstrap_images"
-  /// How many retractions there had been when the first instructions were saved.
-  static let retractionsAtBootstrap = "retractions_at_bootstrap"
 
   /// The name of the limit that has cost the run training answers or iterations.
   static let reachedLimit = "reached_limit"
 
   /// The report's counts of the instructions that the teacher generated.
-  static let firstInstructions = "first_instructions"
+  package static let firstInstructions = "first_instructions"
   /// The number of pretraining samples.
   static let pairs = "pretraining_pairs"
   /// The number of truncated teacher answers in the student's training data.

@@ -41,7 +41,9 @@ extension Preparation {
     }
 
     let tokenLimits = current.filter { $0.section == Self.tokenLimitsSection }
-    if tokenLimits.contains(where: { $0.differs(from: pinned) }) { try store.markJobsOutdated() }
+    if tokenLimits.contains(where: { $0.differs(from: pinned) }) {
+      try store.discardUnfinishedJobs()
+    }
 
     for input in current { pinned[input.key] = input.digest }
     try store.setValue(Fact.pinned, pinned)

@@ -28,12 +28,9 @@ struct AnswerKey {
   /// - Returns: nil if there are no known answers, or nothing has been judged.
   func check(iteration: Int, assessed: Int) throws -> JudgeCheck? {
     guard assessed > 0 else { return nil }
-    // The stored check is valid until more instructions are judged, or results are retracted.
-    let retractions = try store.retractions()
+    // The stored check is valid until more instructions are judged.
     let fact = Fact.judgeCheck(iteration: iteration)
-    if let known: Kept = try? store.value(fact), known.assessed == assessed,
-      known.retractions == retractions
-    {
+    if let known: Kept = try? store.value(fact), known.assessed == assessed {
       return known.check
     }
     guard let answers: [String: String] = try store.largeValue(Fact.knownAnswers) else {
@@ -54,13 +51,12 @@ struct AnswerKey {
       check.add(
         teacherFirst: placed(judged.teacherFirst), studentFirst: placed(judged.studentFirst))
     }
-    try store.setValue(fact, Kept(assessed: assessed, retractions: retractions, check: check))
+    try store.setValue(fact, Kept(assessed: assessed, check: check))
     return check
   }
 
   private struct Kept: Codable {
     var assessed: Int
-    var retractions: Int
     var check: JudgeCheck
   }
 }

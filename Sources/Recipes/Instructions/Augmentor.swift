@@ -55,8 +55,7 @@ struct Augmentor {
   /// - Returns: false if the augmentor has failed its pilot.
   @discardableResult
   private func write(from pools: Pools, limit: Int?, iteration: Int) async throws -> Bool {
-    // Iteration 0 precedes the teacher's answers, although their quarantines outlast a retraction.
-    let unanswered = iteration == 0 ? [] : try run.store.unansweredInstructions()
+    let unanswered = try run.store.unansweredInstructions()
     let sources = method.instructionsToAugment(
       limit.map(method.newInstructions), in: iteration, pools: pools,
       assessments: try run.store.assessments(iteration: iteration)

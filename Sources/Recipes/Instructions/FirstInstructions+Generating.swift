@@ -5,7 +5,6 @@ import ComdDistillation
 import ComdDomain
 import ComdSettings
 import ComdStore
-import Logging
 
 extension FirstInstructions {
   /// Has the teacher write the first instructions, and saves them as the instructions file. The run
@@ -14,7 +13,6 @@ extension FirstInstructions {
   /// This is not in the paper, which starts from a dataset of instructions.
   func generateInstructions(_ run: RunContext, _ inputs: RunInputs) async throws {
     let items = plan.items
-    let retractions = try run.store.retractions()
     if let limit = settings.method.maxTeacherRequests {
       // This throws if the instructions would use up the requests that training needs.
       _ = try inputs.preparation.requestsForTraining(
@@ -35,24 +33,8 @@ extension FirstInstructions {
     }
     let decisions = try await decisions(on: items, followedBy: 0, run, inputs)
     guard decisions.usable > 0 else { try fail(decisions, inputs) }
-    try run.store.setValue(Fact.retractionsAtBootstrap, retractions)
     try save(decisions, in: run.store, inputs.preparation.folder, inputs.log)
     try inputs.preparation.pinInputs()
-  }
-
-  /// A retraction does not rewrite the instructions file, because the user may have edited it. This
-  /// warns if the file may have instructions from a worker that has since been found faulty.
-  static func warnIfRetracted(_ inputs: RunInputs) throws {
-    let store = inputs.store
-    guard inputs.settings.endpoints[.teacher] == nil,
-      let known: Int = try store.value(Fact.retractionsAtBootstrap), try store.retractions() > known
-    else { return }
-    inputs.log.warning(
-      """
-      the run keeps \(inputs.settings.data.instructions), although a faulty worker may have \
-      written some of its instructions: to have them written again, remove the file and start a \
-      new run with `--results-from`
-      """)
   }
 
   /// The report shows what the unusable replies have cost.

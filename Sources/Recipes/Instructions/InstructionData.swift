@@ -115,7 +115,6 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
   if try store.hasFixedInputs() {
     try inputs.checkResumedFiles { _ = try preparation.readInstructions(for: models) }
     plan = try store.instructionPlan()
-    try FirstInstructions.warnIfRetracted(inputs)
     try await inputs.begin(showing: nil)
     pools.refresh(withNumbered: try store.tuningPool(of: 1, after: pools))
     // An interrupted phase may already have recorded what the augmentor has added.
@@ -150,7 +149,7 @@ extension GenerationResult? {
 }
 
 extension RunStore {
-  /// The decision with the run's `ControlImages`.
+  /// The fact with the run's `ControlImages`.
   static let controlImages = "control images"
 
   /// - Throws: `StoreError.corrupt` if the plan is missing or invalid.

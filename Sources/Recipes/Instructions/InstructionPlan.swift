@@ -32,7 +32,7 @@ struct InstructionPlan: Codable, Sendable {
 
   /// The user's validation questions, and those that the augmentor has written so far.
   func validationQuestions(in store: RunStore) throws -> [EvaluationQuestion] {
-    let augmented: [EvaluationQuestion]? = try store.decision(RunPhase.augmenting(0).name)
+    let augmented: [EvaluationQuestion]? = try store.value(RunPhase.augmenting(0).name)
     return validation + (augmented ?? [])
   }
 }

@@ -22,7 +22,7 @@ struct InstructionReport {
     report.firstEvaluations = try withReferenceScores(
       report.firstEvaluations, on: questions, iteration: 0)
 
-    let trial: JudgeTrialResult? = try store.decision(RunPhase.checkingJudge.name)
+    let trial: JudgeTrialResult? = try store.value(RunPhase.checkingJudge.name)
     report.judgeTrial = trial?.outcome.map { .init(scores: $0.used.rawValue, summary: "\($0)") }
     let hasJudge =
       (trial ?? JudgeTrialResult()).scores(insteadOf: inputs.settings.scores) != .agreement
@@ -44,7 +44,7 @@ struct InstructionReport {
     var answers = try ValidationAnswers(inputs, plan: plan)
     guard let saved = answers.savedIteration else { return nil }
     let last = answers.lastIteration
-    answers.apply(try store.decision(RunPhase.judging(last).name) ?? [])
+    answers.apply(try store.value(RunPhase.judging(last).name) ?? [])
     let requests = try [0] + (1...last).map { try self.requests(upTo: $0, plan, report) }
     let rows = answers.rows
     guard

@@ -21,16 +21,9 @@ struct InstructionTeacher {
   /// - Source: Li et al. 2023, section 3.3.1.
   func answer(_ pools: Pools, iteration: Int) async throws {
     try await run.phase(.answering(iteration)) {
-      let earlier = pools.cache.dropLast(pools.tuning.count)
       let references = pools.tuning.count { reference(of: $0) != nil }
-      try await run.askTeacher(requests(pools.tuning), after: requests(earlier), given: references)
+      try await run.askTeacher(requests(pools.tuning), given: references)
     }
-  }
-
-  /// Asks again for those answers of earlier phases that have been retracted. Usually there are
-  /// none.
-  func replaceRetractedAnswers(to instructions: [Instruction]) async throws {
-    try await run.ask(requests(instructions[...]), as: .replacingAnswers, toleratesFailures: true)
   }
 
   /// The answer that the student's is compared with; nil if its job has no result, or if the

@@ -33,7 +33,7 @@ struct Judge {
   func assessDifficulty(for student: Digest, on pools: Pools, iteration: Int) async throws {
     let scores = try await testedScoreSource(on: pools)
     try await run.phase(.assessing(iteration)) {
-      let instructions = try await instructionsToAssess(in: pools, iteration, scores: scores)
+      let instructions = try instructionsToAssess(in: pools, iteration, scores: scores)
       var assessments = try AssessmentLog(run, iteration: iteration)
       let unanswered = try run.store.unansweredInstructions()
       let remaining = instructions.filter {
@@ -74,10 +74,9 @@ struct Judge {
   /// A random sample, which ends where the limit on requests allows no further judgment. It is in
   /// id order, so that the instructions about an image follow each other and share its KV cache.
   private func instructionsToAssess(in pools: Pools, _ iteration: Int, scores: ScoreSource)
-    async throws -> [Instruction]
+    throws -> [Instruction]
   {
     var sample = method.instructionsToAssess(in: iteration, pools: pools)
-    try await teacher.replaceRetractedAnswers(to: sample)
     if scores != .agreement, var remaining = try allowance.assessments(in: iteration, pools) {
       sample = try sample.prefix { instruction in
         if try answerForJudge(to: instruction) != nil { remaining -= 1 }
@@ -152,7 +151,6 @@ struct Judge {
       }
       guard pools.cache.count >= JudgeTrial.pairsRange.lowerBound else { return JudgeTrialResult() }
       try await run.enter(.checkingJudge)
-      try await teacher.replaceRetractedAnswers(to: pools.cache)
       let pairs = try JudgeTrial.pairs(of: pools.cache, seed: method.seed, answer: answerForJudge)
       // A limit says nothing about the judge.
       return try await run.testJudge(on: pairs, as: .judgeTrial, maxMissing: 0, inputs)
@@ -194,7 +192,7 @@ extension RunContext {
   }
 }
 
-/// The stored decision of the judge's trial.
+/// The stored outcome of the judge's trial.
 struct JudgeTrialResult: Codable {
   /// Nil if there were too few pairs to test the judge.
   var outcome: JudgeTrial.Outcome?

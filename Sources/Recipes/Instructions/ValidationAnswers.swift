@@ -69,7 +69,7 @@ struct ValidationAnswers {
     let students = try (0...lastIteration).map { try replies(of: .student, $0) }
     let control = try replies(of: .studentControl, saved)
     let questions = try plan.validationQuestions(in: store)
-    let images: ControlImages? = try store.decision(RunStore.controlImages)
+    let images: ControlImages? = try store.value(RunStore.controlImages)
     let groups = (images ?? ControlImages(groups: [], seed: 0)).groups(
       ofImages: questions.map(\.images))
     asked = questions.count

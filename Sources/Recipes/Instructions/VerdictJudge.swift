@@ -47,13 +47,7 @@ struct VerdictJudge {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
       let needy = rows.filter { !$0.reference.isShort || !$0.undecided.isEmpty }
       let available = min(share(), plan.total / 3)
-      // A run of comd 3.0 may have paid for its answers already. After a retraction, the answers
-      // are those that this same decision has led to.
-      let hasAnswers =
-        try run.store.jobCount(of: .teacherAnswers) > 0 && run.store.retractions() == 0
-      guard 10 * needy.count > rows.count, isWorthTesting(available), !hasAnswers else {
-        return Reserve()
-      }
+      guard 10 * needy.count > rows.count, isWorthTesting(available) else { return Reserve() }
 
       try await run.enter(.judging(0))
       var reserve = Reserve(trial: try await testJudge(on: rows, within: available))
@@ -178,7 +172,7 @@ struct VerdictJudge {
 
   /// The trial before the first assessment; nil if there was none.
   private func loopTrial() throws -> JudgeTrialResult? {
-    let trial: JudgeTrialResult? = try run.store.decision(RunPhase.checkingJudge.name)
+    let trial: JudgeTrialResult? = try run.store.value(RunPhase.checkingJudge.name)
     return trial?.outcome == nil ? nil : trial
   }
 
@@ -193,7 +187,7 @@ struct VerdictJudge {
 extension RunStore {
   /// It is empty until it is decided.
   func verdictReserve() throws -> VerdictJudge.Reserve {
-    var reserve: VerdictJudge.Reserve = try decision(RunPhase.judging(0).name) ?? .init()
+    var reserve: VerdictJudge.Reserve = try value(RunPhase.judging(0).name) ?? .init()
     // A run's folder is untrusted.
     reserve.requests = min(
       max(0, reserve.requests), TaskSettings.maxTeacherRequestsRange.upperBound)

@@ -12,7 +12,7 @@ import ComdTasks
 /// Linear heads on the features of a vision encoder, which is frozen unless `finetune` trains it.
 /// The encoder and its depth are chosen by cross-validation: see `EncoderSearch`.
 final class ClassifierKind: ActiveLearner {
-  /// The decision with the index of the encoder that selects images.
+  /// The fact with the index of the encoder that selects images.
   private static let selectingEncoder = "encoder"
 
   private let task: PlannedTask
@@ -48,7 +48,7 @@ final class ClassifierKind: ActiveLearner {
     let fitted = try await run.phase(.probing(iteration)) {
       // The training images that an encoder has selected are the wrong sample for another search.
       let keepsEncoder = iteration > 1 || settings.isLabeling
-      let kept: Int? = keepsEncoder ? try run.store.decision(Self.selectingEncoder) : nil
+      let kept: Int? = keepsEncoder ? try run.store.value(Self.selectingEncoder) : nil
       let encoder = kept.flatMap { encoders.indices.contains($0) ? $0 : nil }
       return try await probing(on: answered, run).fitClassifier(keeping: encoder)
     }

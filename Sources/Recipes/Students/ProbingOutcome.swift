@@ -5,7 +5,7 @@ import ComdProbing
 import ComdTasks
 
 /// A classifier with a frozen encoder, and the samples on which that encoder may be fine-tuned. It
-/// is the decision of the phase `probing`.
+/// is the outcome of the phase `probing`.
 struct FittedClassifier: Codable {
   var model: Digest
   /// The digest of the blob with the encoded samples.

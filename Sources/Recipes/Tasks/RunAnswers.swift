@@ -19,7 +19,7 @@ package struct RunAnswers: Sendable {
     package var student: String?
     /// A person's label.
     package var label: String?
-    /// True if the teacher was asked, but its reply is invalid, truncated or retracted.
+    /// True if the teacher was asked, but its reply is invalid or truncated.
     package var isIncomplete: Bool?
     /// True if calibration has put `teacher` in the place of the teacher's own choice.
     package var isCorrected: Bool?

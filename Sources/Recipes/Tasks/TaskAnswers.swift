@@ -66,12 +66,8 @@ struct TaskAnswers {
 
   /// The teacher's valid answers about the training images of the iterations up to this one. An
   /// image with a label has none.
-  ///
-  /// - Parameter evenRetracted: also the answers of a faulty worker, which must not be published.
-  func teacherExamples(upTo iteration: Int = .max, evenRetracted: Bool = false) throws
-    -> [TaskExample]
-  {
-    let replies = try store.results(of: .imageAnswers, evenRetracted: evenRetracted)
+  func teacherExamples(upTo iteration: Int = .max) throws -> [TaskExample] {
+    let replies = try store.results(of: .imageAnswers)
     let prior = teacherPrior.prior
     return try store.trainingImages(upTo: iteration).compactMap { image in
       replies[image.number].flatMap {

@@ -35,7 +35,7 @@ struct TaskResults {
       to: task.definition, plan: task.plan, in: task.store,
       validationIndex: task.inputs.validationIndex, savedIteration: savedIteration)
 
-    let teacherExamples = try answers.teacherExamples(upTo: savedIteration, evenRetracted: true)
+    let teacherExamples = try answers.teacherExamples(upTo: savedIteration)
     let labels = task.plan.split.training.compactMap(\.label?.text)
     trainingAnswers = teacherExamples.map(\.answer) + labels
 
@@ -118,12 +118,6 @@ struct TaskResults {
       let failure =
         settings.hasHumanTeacher ? "could not tell on" : "refused or gave no valid answer about"
       notes.append("The teacher \(failure) \(unanswered) images.")
-    }
-    let retracted = try store.resultsRetractedAfterTraining(of: .imageAnswers)
-    if retracted > 0 {
-      notes.append(
-        "This run has trained on \(retracted) answers from a worker that was later found faulty. "
-          + "They may be wrong, and are left out of the review and of any labels.")
     }
     return notes
   }

@@ -29,7 +29,7 @@ struct TaskTeacher {
       // An active learner is trained only once, so the earlier images are still new to it.
       let untrained = task.settings.selectsBeforeTraining ? earlier.count : 0
       let given = untrained + new.count { $0.label != nil }
-      try await run.askTeacher(requests(about: new), after: requests(about: earlier), given: given)
+      try await run.askTeacher(requests(about: new), given: given)
       if iteration == 1, !task.hasValidationSet { try await checkReplies(about: new) }
     }
     let iterations = task.settings.trainingScope.iterations(upTo: iteration)

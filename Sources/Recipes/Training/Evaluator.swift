@@ -30,12 +30,10 @@ struct ValidationSet {
 }
 
 /// Scores students on the benchmarks and on the validation set. This is not in the paper's loop.
-final class Evaluator {
+struct Evaluator {
   private let run: RunContext
   private let inputs: RunInputs
   private let validation: ValidationSet?
-  /// What the teacher and the students so far were asked about the validation set.
-  private var earlierValidations: [Requests] = []
 
   init(_ run: RunContext, _ inputs: RunInputs, validation: ValidationSet?) {
     self.run = run
@@ -50,11 +48,6 @@ final class Evaluator {
   func evaluate(_ student: Digest?, after iteration: Int) async throws {
     let evaluations = evaluations(of: student, iteration: iteration)
     try await run.phase(.evaluating(iteration)) {
-      // Asking again sends nothing, unless replies have been retracted. Scores need the teacher's,
-      // and the verdict may need those of any student.
-      if !earlierValidations.isEmpty {
-        try await run.ask(earlierValidations, as: .replacingAnswers, toleratesFailures: true)
-      }
       // The teacher's first replies may show that it needs the other questions too.
       var teacherCount: Int?
       repeat {
@@ -68,8 +61,6 @@ final class Evaluator {
       for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
       try inputs.writeReport()
     }
-    let validations = evaluations.filter { $0.set == inputs.validationIndex }
-    earlierValidations += try validations.map { try requests(of: $0, iteration: iteration) }
   }
 
   /// Whether the last iterations, up to this one, have gained next to nothing in validation.
@@ -193,10 +184,9 @@ final class Evaluator {
       subject: subject.rawValue, set: set, iteration: iteration, items: graded.count,
       correct: Int(total.rounded()), categories: [])
     if subject == .student {
-      // Early stopping pairs the students' credits by position. The items are therefore decided
-      // once, although replacing a retracted answer of the teacher may change which are graded.
+      // Early stopping pairs the students' credits by position, so the items are chosen once.
       let paired = try await run.once("paired validation items") { graded }
-      _ = try await run.once(RunStore.groupsDecision) {
+      _ = try await run.once(RunStore.groupsFact) {
         paired.map { validation.groups.indices.contains($0) ? validation.groups[$0] : nil }
       }
       score.credits = paired.map { UInt8((100 * (scored.credits[$0] ?? 0)).rounded()) }
@@ -206,10 +196,10 @@ final class Evaluator {
 }
 
 extension RunStore {
-  fileprivate static let groupsDecision = "validation groups"
+  fileprivate static let groupsFact = "validation groups"
 
   /// `Estimate.Observation.group` of the validation items that have credits.
-  func validationGroups() throws -> [Int?] { try decision(Self.groupsDecision) ?? [] }
+  func validationGroups() throws -> [Int?] { try value(Self.groupsFact) ?? [] }
 
   /// - Parameter set: the index of the validation set among the evaluation sets.
   func validationHistory(on set: Int) throws -> ValidationHistory {

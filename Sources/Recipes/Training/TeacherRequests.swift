@@ -12,13 +12,10 @@ let trainingExamplesMin = 12
 extension RunContext {
   /// Has the teacher answer an iteration's new training data, as far as the limits allow.
   ///
-  /// - Parameters:
-  ///   - earlier: the requests of earlier iterations. They are only sent again if their answers
-  ///     have been retracted, or a limit has declined them.
-  ///   - given: how many examples are new to the student without these answers, such as labels.
+  /// - Parameter given: how many examples are new to the student without these answers, such as
+  ///   labels.
   /// - Throws: `Budget.End.limit` if a limit leaves too few new examples for a training run.
-  func askTeacher(_ new: Requests, after earlier: Requests, given: Int) async throws {
-    try await ask(earlier, as: .replacingAnswers, toleratesFailures: true)
+  func askTeacher(_ new: Requests, given: Int) async throws {
     // The user should learn of a low token limit before all answers are paid for.
     var answers = 0
     var truncated = 0
@@ -73,10 +70,4 @@ extension RunContext {
     let known = margins.filter { candidates.indices.contains($0.key) }
     return method.selection.select(count, margins: known, seed: seed).map { candidates[$0] }
   }
-}
-
-extension Stage {
-  /// Earlier requests are sent again, because a faulty worker has answered them.
-  static let replacingAnswers = Stage(
-    "Replacing retracted answers", unit: "answers", endsPhase: false)
 }

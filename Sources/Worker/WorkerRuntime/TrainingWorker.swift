@@ -21,7 +21,7 @@ actor TrainingWorker {
   private enum Item: Sendable {
     case command(CoordinatorMessage)
     case exchange(ExchangeEvent)
-    case repeatLastWord
+    case resendStatus
     case uploadFailed(TrainingID, any Error)
   }
 
@@ -89,7 +89,7 @@ actor TrainingWorker {
   }
 
   /// Resends the messages that the coordinator may have missed while it was unreachable.
-  nonisolated func repeatLastWord() { inbox.yield(.repeatLastWord) }
+  nonisolated func resendStatus() { inbox.yield(.resendStatus) }
 
   /// Uploads checkpoints and trained students until cancelled.
   nonisolated func upload() async { await outbox.run { self.inbox.yield(.uploadFailed($0, $1)) } }
@@ -109,7 +109,7 @@ actor TrainingWorker {
     switch item {
     case .command(let command): await handle(command)
     case .exchange(let event): await handle(event)
-    case .repeatLastWord:
+    case .resendStatus:
       if let lastVote { send(.vote(lastVote)) }
       sendStatus()
     case .uploadFailed(let training, let error):
@@ -379,7 +379,7 @@ actor TrainingWorker {
     send(.trainingStatus(current.id, current.status))
   }
 
-  /// A message is lost if the coordinator is unreachable; `repeatLastWord` sends it again.
+  /// A message is lost if the coordinator is unreachable; `resendStatus` sends it again.
   private func send(_ message: WorkerMessage) {
     do {
       try control.send([Frame(encode(message))])

@@ -228,7 +228,7 @@ actor WorkerSession {
       updateHeartbeat()
       heartbeats.begin(every: new.heartbeatEvery)
       report(queue.unacknowledgedReports)
-      rank.repeatLastWord()
+      rank.resendStatus()
     case .helloWanted: await sayHello()
     case .refused(.nameInUse(let address))
     where welcome == nil && !address.isEmpty && namesakes < Self.namesakesMax:

@@ -90,7 +90,7 @@ struct ConfirmationTests {
     let words = effects.notes.map(\.description).first { $0.contains("is faulty") }
     #expect(words?.hasPrefix("alice is faulty: its result of job 1 ") == true)
     #expect(words?.contains("bob and carol") == true)
-    // The store may retract results, so this state machine delivers and decides nothing more.
+    // The store may remove results, so this state machine delivers and decides nothing more.
     #expect(effects.requests == [.startAgain])
     #expect(driver.beat(bob, credit: 1).isEmpty)
   }
@@ -182,7 +182,7 @@ struct ConfirmationTests {
   func disputed() throws {
     var (driver, effects) = driver([alice, bob])
     var notes: [Note] = []
-    for _ in 0..<12 {
+    for _ in 0..<40 {
       var next: [Effect] = []
       for (worker, text) in [(alice, "no"), (bob, "yes")] {
         for assignment in effects.assignments(to: worker) {

@@ -59,24 +59,4 @@ struct TrainingRequestTests {
     let effects = driver.handle(.trainingRequested(testPlan(samples: 100)))
     #expect(effects.persisted.isEmpty && prepared(effects) == [plan])
   }
-
-  @Test("replaces a void one, whose state no worker may use")
-  func void() {
-    var training = RestoredTraining(planned: plan)
-    training.attempt = 12
-    training.isVoid = true
-    var driver = restarted(with: training)
-    #expect(driver.beat(alice, plan.training).messages(to: alice) == [.endTraining(plan.training)])
-
-    var other = testPlan(samples: 100)
-    let effects = driver.handle(.trainingRequested(other))
-    #expect(
-      effects.persisted
-        == [.trainingPlanned(other), .rolledBack(other.training, attempt: 13, toBeginning: true)])
-    other.rollbackGeneration = 13
-    #expect(prepared(effects) == [other])
-    let ready = driver.say(
-      .trainingStatus(other.training, Group.progress(0, rollbackGeneration: 13)), alice)
-    #expect(ready.steps(to: alice).map(\.attempt) == [14])
-  }
 }

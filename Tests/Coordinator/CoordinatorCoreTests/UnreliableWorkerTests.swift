@@ -46,7 +46,7 @@ struct UnreliableWorkerTests {
   func amends() {
     var record = MemberRecord()
     for times in 1...3 {
-      record.keptOthersWaiting()
+      record.recordDelay()
       for _ in 1..<(1 << times) {
         record.tookPart()
         #expect(!record.isAwaited)

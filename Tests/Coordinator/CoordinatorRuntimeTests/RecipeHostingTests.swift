@@ -152,30 +152,67 @@ struct RecipeHostingTests {
     #expect(try host.store.results(of: array).count == 40)
   }
 
+  private static func wrongFromAlice(_ worker: WorkerID) -> JobOutcome {
+    .success(testResult(worker == alice ? "wrong" : "right"))
+  }
+
   @Test(
-    "runs the recipe from the top after a retraction, whichever error that has caused",
+    "replaces a faulty worker's result that nothing has read, whichever error the recipe throws",
     arguments: [false, true])
-  func retraction(hidesError: Bool) async throws {
-    let host = try Host(stored: wrongAnswer)
-    let decided = Mutex<[String?]>([])
-    try await host.run { run in
-      let first = try await run.phase(RunPhase("first")) {
-        try await run.ask(Requests(array, count: 1, request: question))
-        return try run.store.result(of: array[0])?.text
-      }
-      decided.withLock { $0.append(first) }
-      do {
-        try await run.phase(work) {
-          try await run.ask(Requests(array, count: 2, request: question))
+  func unreadResult(hidesError: Bool) async throws {
+    let host = try Host(stored: [.phase(work, firstJob: JobID(1))] + wrongAnswer)
+    try await host.run(
+      { run in
+        do {
+          try await run.phase(work) {
+            try await run.ask(Requests(array, count: 2, request: question))
+          }
+        } catch  where hidesError {
+          throw Broken()
         }
-      } catch  where hidesError {
-        throw Broken()
-      }
-    } outcome: { worker in
-      .success(testResult(worker == alice ? "wrong" : "right"))
-    }
-    #expect(decided.withLock { $0 } == ["wrong", "right"])
+      }, outcome: Self.wrongFromAlice)
     #expect(try host.store.results(of: array).mapValues(\.text) == [0: "right", 1: "right"])
+    #expect(try Array(host.store.faultyWorkers().keys) == ["alice"])
+  }
+
+  @Test("stops if the recipe may have read a faulty worker's result", arguments: [false, true])
+  func readResult(isStreamed: Bool) async throws {
+    let host = try Host(stored: [.phase(work, firstJob: JobID(1))] + wrongAnswer)
+    await #expect(throws: RunFailure.tainted(by: ["alice"])) {
+      try await host.run(
+        { run in
+          try await run.enter(work)
+          if isStreamed {
+            let stream = run.stream(Requests(array, count: 2, request: question))
+            while try await stream.next() != nil {}
+          } else {
+            try await run.ask(Requests(array, count: 1, request: question))
+            try await run.ask(Requests(array, count: 2, request: question))
+          }
+        }, outcome: Self.wrongFromAlice)
+    }
+    #expect(try host.store.results(of: array).mapValues(\.text) == [1: "right"])
+  }
+
+  @Test("does not start the recipe of a tainted run")
+  func tainted() async throws {
+    let host = try Host(
+      stored: wrongAnswer + [.resultsUsed(throughJob: JobID(1)), .distrusted(worker: "alice")])
+    await #expect(throws: RunFailure.tainted(by: ["alice"])) {
+      try await host.loop.run { _ in throw Broken() }
+    }
+    await host.close()
+  }
+
+  @Test("goes on without a worker that has only contradicted the others")
+  func contradiction() async throws {
+    let host = try Host()
+    try await host.run(
+      { run in
+        try await run.enter(work)
+        let stream = run.stream(Requests(array, count: 3, request: question))
+        while let reply = try await stream.next() { #expect(reply.result?.text == "right") }
+      }, outcome: Self.wrongFromAlice)
     #expect(try Array(host.store.faultyWorkers().keys) == ["alice"])
   }
 
@@ -216,7 +253,7 @@ struct RecipeHostingTests {
     await #expect(throws: CancellationError.self) { try await running.value }
     let stored = try host.store.restore()
     #expect(stored.phase == work && (isTraining ? stored.trainings.count : stored.jobs.count) == 1)
-    #expect(try host.store.decision(work.name) as Bool? == nil)
+    #expect(try host.store.value(work.name) as Bool? == nil)
     await host.close()
   }
 }

@@ -130,7 +130,7 @@ struct FolderTests {
     let store = try RunStore(folder: folder)
     var run = RandomRun(seed: 5)
     for _ in 0..<60 { try store.commit(run.turn()) }
-    try store.write(records(1), knownRetractions: 0)
+    try store.write(records(1))
     let database = try Database(folder + "/run.sqlite")
     let columns = try database.rows(
       """

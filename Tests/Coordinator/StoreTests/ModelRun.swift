@@ -121,8 +121,8 @@ struct ModelRun {
       joined.insert(worker.name)
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
-    // Compared with the simulation's store, by `FaultyWorkerTests`.
-    case .workerBusy, .stepCost, .distrusted: return
+    // Compared with the simulation's store, by `SimulatedStoreTests`.
+    case .workerBusy, .stepCost, .resultsUsed, .gradientsUsed, .distrusted: return
     }
   }
 

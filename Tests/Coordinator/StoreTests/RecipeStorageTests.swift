@@ -17,16 +17,16 @@ struct RecipeStorageTests {
     store = try RunStore(folder: folder.path)
   }
 
-  @Test("a decision is found by its name after a restart, even if it is nil")
-  func decisions() throws {
-    try store.setDecision("selected", [3, 1], knownRetractions: 0)
-    try store.setDecision("best", Int?.none, knownRetractions: 0)
+  @Test("a fact is found by its name after a restart, even if it is nil")
+  func facts() throws {
+    try store.setValue("selected", [3, 1])
+    try store.setValue("best", Int?.none)
     store.close()
     let reopened = try RunStore(folder: folder.path)
-    #expect(try reopened.decision("selected") == [3, 1])
-    #expect(try reopened.decision("best") as Int?? == .some(nil))
-    #expect(try reopened.decision("never made") as Int?? == .none)
-    #expect(throws: StoreError.self) { try reopened.decision("selected") as String? }
+    #expect(try reopened.value("selected") == [3, 1])
+    #expect(try reopened.value("best") as Int?? == .some(nil))
+    #expect(try reopened.value("never made") as Int?? == .none)
+    #expect(throws: StoreError.self) { try reopened.value("selected") as String? }
   }
 
   @Test("records are read as they were written, and writing them again has no effect")
@@ -57,7 +57,7 @@ struct RecipeStorageTests {
       .assessment(of: written[0].id, iteration: 2, .unjudged(lastText: "")),
     ]
     for _ in 0..<2 {
-      try store.write(records, knownRetractions: 0)
+      try store.write(records)
       #expect(try store.instructions(iteration: 1) == [imported])
       #expect(try store.instructions(iteration: 2) == written)
       #expect(try store.trainingImages() == [trainingImage(1), labeled])
@@ -119,6 +119,15 @@ struct RecipeStorageTests {
     #expect(try store.ledger.known([old.address]) == [old.address], "its result can be reused")
     try store.commit(done(new))
     #expect(try store.results(of: items) == [1: answer(new)])
+  }
+
+  @Test("unfinished jobs can be discarded before a run resumes, and ended ones are kept")
+  func outdated() throws {
+    let jobs = (1...3).map { job($0) }
+    try store.commit(
+      [.jobsCreated(jobs), .leased(jobs[1].id, attempt: 1, to: workerA)] + done(jobs[0]))
+    try store.discardUnfinishedJobs()
+    #expect(try store.restore().jobs.isEmpty && store.endedIndices(of: items) == [1])
   }
 
   @Test("a job that is discarded while it is running stays discarded when its result arrives")

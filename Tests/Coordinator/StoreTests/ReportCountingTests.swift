@@ -148,7 +148,7 @@ struct ReportCountingTests {
           .rejected(.tooSimilar(to: InstructionID(1), rougeL: 0.8))),
         .score(score),
       ]
-      try store.write(records, knownRetractions: 0)
+      try store.write(records)
       try store.commit([
         .phase(.augmenting(1), firstJob: JobID(1)),
         .jobsCreated([

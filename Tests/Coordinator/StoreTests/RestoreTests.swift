@@ -74,7 +74,7 @@ struct RestoreTests {
     try store.commit([.jobsCreated([jobs[0]]), .quarantined(jobs[0].id)])
     try store.commit([.phase(RunPhase("second"), firstJob: jobs[1].id)])
     try store.commit([.jobsCreated(Array(jobs[1...])), .quarantined(jobs[1].id)])
-    if isFinished { try store.setDecision("second", true, knownRetractions: 0) }
+    if isFinished { try store.setValue("second", true) }
     #expect(try store.discardQuarantinedJobs() == (isFinished ? 0 : 1))
     #expect(try store.quarantinedIndices(of: items) == (isFinished ? [1, 2] : [1]))
     #expect(try store.restore().jobs.last?.state == .open)

@@ -11,21 +11,22 @@ struct SimulatedStoreTests {
   @Test(
     "has what the simulated store has after each crash", arguments: 1...6 as ClosedRange<UInt64>)
   func crashes(seed: UInt64) throws {
-    _ = try replay(recordedLives(seed: seed, faults: .all))
+    try replay(recordedLives(seed: seed, faults: .all))
   }
 
   /// With odd seeds, only half of the results are verified.
-  @Test("retracts a faulty worker's results as the simulated store does")
-  func retractions() throws {
-    var retractions = 0
+  @Test("is tainted by a faulty worker exactly if the simulated store is")
+  func faultyWorkers() throws {
+    var tainted = 0
     for seed: UInt64 in stride(from: 1, to: 24, by: 2) {
-      retractions += try replay(recordedLives(seed: seed, faults: .wrongResults))
+      let lives = recordedLives(seed: seed, faults: .wrongResults)
+      try replay(lives)
+      if lives.last?.restored.taintedBy.isEmpty == false { tainted += 1 }
     }
-    #expect(retractions >= 4)
+    #expect((4...11).contains(tainted))
   }
 
-  /// - Returns: the number of retractions.
-  private func replay(_ lives: [RecordedLife]) throws -> Int {
+  private func replay(_ lives: [RecordedLife]) throws {
     let folder = try TemporaryFolder()
     let store = try RunStore(folder: folder.path)
     defer { store.close() }
@@ -39,14 +40,12 @@ struct SimulatedStoreTests {
         case .commit(let changes):
           try store.commit(changes)
           for case .jobsCreated(let jobs) in changes { labels.formUnion(jobs.map(\.label)) }
-        case .decision(let phase):
-          try store.setDecision(phase.name, true, knownRetractions: store.retractions())
+        case .decision(let phase): try store.setValue(phase.name, true)
         case .discard(let jobs): try store.discard(jobs)
         }
       }
     }
     #expect(try store.report(run: "").jobs?.lost == 0)
-    return try store.retractions()
   }
 
   private func compare(_ store: RunStore, _ life: RecordedLife, labels: [JobLabel]) throws {
@@ -56,7 +55,9 @@ struct SimulatedStoreTests {
     restored.trainings = []
     simulated.trainings = []
     #expect(restored == simulated)
-    let decided = try store.read { try $0.rows("SELECT name FROM decisions") { try $0.text(0) } }
+    let decided = try store.read { db in
+      try db.rows("SELECT key FROM facts WHERE value = 'true'") { try $0.text(0) }
+    }
     #expect(Set(decided) == Set(life.decided.map(\.name)))
     for (label, stored) in zip(labels, try store.jobs(labeled: labels)) {
       #expect(stored == life.jobs[label].map(StoredJob.init), "\(label)")
@@ -71,7 +72,6 @@ extension StoredJob {
       case .unfinished: .unfinished
       case .done(let result): .done(result)
       case .quarantined: .quarantined
-      case .retracted: .retracted
       }
     self.init(id: simulated.id, address: simulated.address, state: state)
   }

@@ -26,8 +26,7 @@ struct StoredProbabilitiesTests {
     let judged = Assessment.judged(
       teacherFirst: pair, studentFirst: pair, difficulty: 1, difficult: true)
     try store.write(
-      [.instructions([instruction], iteration: 1), .assessment(of: id, iteration: 1, judged)],
-      knownRetractions: 0)
+      [.instructions([instruction], iteration: 1), .assessment(of: id, iteration: 1, judged)])
     try store.commit([.jobsCreated(jobs)])
     for job in jobs {
       let report = JobReport(

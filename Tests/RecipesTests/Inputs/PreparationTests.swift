@@ -37,7 +37,7 @@ extension Preparation {
 
   /// Starts or resumes competitive distillation, and stops when it has its instructions.
   func readAndFixInputs() async throws -> InstructionData {
-    let run = try RunContext(store: store, cluster: MemoryCluster(store, Workers(), History()))
+    let run = RunContext(store: store, cluster: try MemoryCluster(store, Workers(), History()))
     return try await ComdRecipes.readInstructions(run, RunInputs(self))
   }
 }

@@ -30,7 +30,7 @@ struct RunReportTests {
             checkpoint: nil)),
         .trainingFinished(TrainingExport(training: training, model: blob, weights: blob)),
       ])
-      try store.write([.score(score)], knownRetractions: 0)
+      try store.write([.score(score)])
     }
     try addIteration(1, correct: 3)
     try addIteration(2, correct: 2)

@@ -4,8 +4,7 @@ import ComdCoordinatorRuntime
 import ComdDomain
 import ComdLocks
 import ComdWireFormat
-
-@testable import ComdStore
+import ComdStore
 
 /// How the workers of a `MemoryCluster` behave.
 struct Workers: Sendable {
@@ -21,26 +20,16 @@ struct Workers: Sendable {
   var limit: Int?
 }
 
-/// A faulty worker, which gives one wrong result for each job array that it is meant for.
+/// A faulty worker, which gives a wrong result for the first job that it is meant for.
 struct Fault: Sendable {
-  /// When its result is retracted. Except for `afterTraining`, that is at the latest before the
-  /// next training run finishes, or the run does.
   enum Detection: Sendable {
-    /// In the call that would have returned it.
+    /// In the call that would have returned its result.
     case atOnce
-    /// When all requests have ended, and the recipe is about to read their results.
-    case betweenCalls
-    /// Right after the recipe has next stored something itself.
-    case afterNextWrite
-    /// As late as possible.
+    /// When the recipe has read that, and next trains or finishes.
     case late
-    /// When the next training run has finished.
-    case afterTraining
   }
 
   var detection: Detection
-  /// What the faulty worker answers, if not a valid but wrong result.
-  var result: GenerationResult?
   var affects: @Sendable (Job, RunPhase) -> Bool
 }
 
@@ -62,8 +51,6 @@ final class History: Sendable {
     var warnings: [String] = []
     /// The faulty worker that has not been found yet.
     var suspect: WorkerID?
-    /// Whether the cluster is writing, as opposed to the recipe.
-    var isCommitting = false
   }
 
   private let state = Mutex(Events())
@@ -74,21 +61,10 @@ final class History: Sendable {
   func update<Value: Sendable>(_ change: (inout Events) -> Value) -> Value {
     state.withLock { change(&$0) }
   }
-
-  /// Retracts the suspect's results. It has a connection of its own, so that it can be called while
-  /// the store reports a write.
-  func exposeSuspect(in store: RunStore) throws {
-    guard let suspect = update({ $0.suspect.take() }) else { return }
-    let db = try Database(store.path)
-    try db.transaction {
-      var writer = ChangeWriter(db: db, now: 0, workers: [:])
-      try writer.write(.distrusted(worker: suspect.name))
-    }
-  }
 }
 
 /// A cluster without workers, sockets or models. It commits the same changes to a real store as
-/// `RunMachine` does, and like that is replaced after a restart or a retraction.
+/// `RunMachine` does, and like that is replaced after a restart or an exclusion.
 actor MemoryCluster: Cluster {
   private static let soundWorker = WorkerID(name: "sound", incarnation: 1)
   private static let toleratedFailures = 10
@@ -96,7 +72,6 @@ actor MemoryCluster: Cluster {
   private let store: RunStore
   private let workers: Workers
   private let history: History
-  private let knownRetractions: Int
   /// Nil once the recipe has entered a phase.
   private var restored: RestoredRun?
   private var phase: RunPhase
@@ -110,7 +85,6 @@ actor MemoryCluster: Cluster {
     self.store = store
     self.workers = workers
     self.history = history
-    knownRetractions = try store.retractions()
     let restored = try store.restore()
     self.restored = restored
     phase = restored.phase
@@ -118,8 +92,7 @@ actor MemoryCluster: Cluster {
   }
 
   func enter(_ next: RunPhase, keepsJobs: Bool) throws {
-    if next == .finished { try history.exposeSuspect(in: store) }
-    try checkForRetraction()
+    if next == .finished { try excludeSuspect() }
     if let stored = restored.take() {
       unfinished = stored.jobs.filter { $0.state != .quarantined }.map(\.job)
       quarantined = stored.jobs.filter { $0.state == .quarantined }.map(\.job)
@@ -132,11 +105,10 @@ actor MemoryCluster: Cluster {
     quarantined = []
     ended = 0
     history.update { $0.phases.append(next) }
-    try commit(discarded + [.phase(next, firstJob: JobID(created + 1))])
+    try store.commit(discarded + [.phase(next, firstJob: JobID(created + 1))])
   }
 
   func submit(_ requests: [LabeledRequest], outlook: JobOutlook) throws -> Int {
-    try checkForRetraction()
     precondition(restored == nil, "a recipe enters a phase before it submits requests")
     self.outlook = outlook
     let jobs = requests.map { request in
@@ -152,13 +124,13 @@ actor MemoryCluster: Cluster {
       events.mostUnfinished = max(events.mostUnfinished, count)
       for job in jobs { events.computedBefore[job.id] = events.computed.count }
     }
-    if !jobs.isEmpty { try commit([.jobsCreated(jobs)]) }
-    if unfinished.isEmpty, outlook.unsubmitted == 0 { try detect(.betweenCalls) }
+    var changes: [Change] = jobs.isEmpty ? [] : [.jobsCreated(jobs)]
+    if outlook.usesResults { changes.append(.resultsUsed(throughJob: JobID(created))) }
+    try store.commit(changes)
     return workers.window
   }
 
   func endedJobs() throws -> [EndedJob] {
-    try checkForRetraction()
     guard !unfinished.isEmpty else { throw Deadlock(phase: phase) }
     var changes: [Change] = []
     var outcomes: [Digest: JobOutcome] = [:]
@@ -172,9 +144,8 @@ actor MemoryCluster: Cluster {
       return EndedJob(job, outcome)
     }
     ended += jobs.count
-    try commit(changes)
-    try detect(.atOnce)
-    try checkForRetraction()
+    try store.commit(changes)
+    if workers.fault?.detection == .atOnce { try excludeSuspect() }
     if quarantined.count > Self.toleratedFailures, !outlook.toleratesFailures {
       let total = ended + unfinished.count + outlook.unsubmitted
       throw RunFailure.tooManyQuarantined(summary(), jobs: total, allowed: Self.toleratedFailures)
@@ -184,20 +155,17 @@ actor MemoryCluster: Cluster {
 
   /// The student is a digest of the plan, so it differs whenever its training data does.
   func train(_ plan: TrainingPlan) throws -> TrainingExport {
-    try checkForRetraction()
     precondition(restored == nil, "a recipe enters a phase before it trains")
-    let begun = try store.trainings().first { $0.plan.training == plan.training && !$0.isVoid }
+    let begun = try store.trainings().first { $0.plan.training == plan.training }
     if let export = begun?.export { return export }
     if begun == nil {
       history.update { $0.plans.append(plan) }
-      try commit([.trainingPlanned(plan)])
+      try store.commit([.trainingPlanned(plan)])
     }
-    if workers.fault?.detection != .afterTraining { try history.exposeSuspect(in: store) }
-    try checkForRetraction()
+    try excludeSuspect()
     let student = plan.stepsTotal == 0 ? plan.model : try storeStudent(of: plan)
     let export = TrainingExport(training: plan.training, model: student, weights: student)
-    try commit([.trainingFinished(export)])
-    try detect(.afterTraining)
+    try store.commit([.trainingFinished(export)])
     return export
   }
 
@@ -212,6 +180,9 @@ actor MemoryCluster: Cluster {
   func show(_ message: RecipeMessage) {
     if case .warning(let text) = message { history.update { $0.warnings.append(text) } }
   }
+
+  /// A faulty worker has been excluded, so this cluster has to be replaced.
+  struct Replaced: Error {}
 
   /// The recipe waits although no job is unfinished.
   struct Deadlock: Error {
@@ -262,12 +233,11 @@ actor MemoryCluster: Cluster {
     let isAffected = workers.fault?.affects(job, phase) == true
     let result = workers.reply(job)
     return history.update { [phase] events in
-      if isAffected, !events.falsified.contains(where: { $0.label.array == job.label.array }) {
-        let name = "faulty \(events.falsified.count)"
-        let faulty = events.suspect ?? WorkerID(name: name, incarnation: 1)
+      if isAffected, events.falsified.isEmpty {
+        let faulty = WorkerID(name: "faulty", incarnation: 1)
         events.suspect = faulty
         events.falsified.append(job)
-        return (faulty, .success(workers.fault?.result ?? job.wrongResult))
+        return (faulty, .success(job.wrongResult))
       }
       events.computed.append((job, phase))
       return (Self.soundWorker, result.map(JobOutcome.success) ?? .failure(.requestRefused("no")))
@@ -281,17 +251,9 @@ actor MemoryCluster: Cluster {
     return try store.blobs.put(ModelManifest(files: [file]).canonicalBytes)
   }
 
-  private func commit(_ changes: [Change]) throws {
-    history.update { $0.isCommitting = true }
-    defer { history.update { $0.isCommitting = false } }
-    try store.commit(changes)
-  }
-
-  private func detect(_ moment: Fault.Detection) throws {
-    if workers.fault?.detection == moment { try history.exposeSuspect(in: store) }
-  }
-
-  private func checkForRetraction() throws {
-    if try store.retractions() != knownRetractions { throw ResultsRetracted() }
+  private func excludeSuspect() throws {
+    guard let suspect = history.update({ $0.suspect.take() }) else { return }
+    try store.commit([.distrusted(worker: suspect.name)])
+    throw Replaced()
   }
 }

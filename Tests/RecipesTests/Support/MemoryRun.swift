@@ -1,4 +1,5 @@
 import ClusterFixtures
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
@@ -91,13 +92,10 @@ final class MemoryRun {
     // The process is killed here, but not the machine.
     try store.write { try $0.execute("PRAGMA synchronous = OFF") }
     let writes = Mutex(0)
-    store.observeWrites { [unowned store, history, fault = workers.fault] in
+    store.observeWrites {
       let count = writes.withLock { count in
         count += 1
         return count
-      }
-      if fault?.detection == .afterNextWrite, !history.events.isCommitting {
-        try history.exposeSuspect(in: store)
       }
       if count >= limit { throw Killed() }
     }
@@ -112,25 +110,22 @@ final class MemoryRun {
     return true
   }
 
-  /// Runs the program from the top after each retraction, as `ClusterLoop.run` does.
+  /// Runs the program from the top after each exclusion, as `ClusterLoop.run` does.
   private func execute(_ opened: OpenedRun) async throws {
     let store = opened.store
     let log = Logger(label: "test") { [said] _ in said.handler }
     let program = try DistillationProgram(
       Preparation(settings, recipe: recipe ?? settings.recipe, in: opened, log: log))
     while true {
-      let retractions = try store.retractions()
-      let context = try RunContext(store: store, cluster: MemoryCluster(store, workers, history))
+      let tainting = try store.taintingWorkers()
+      guard tainting.isEmpty else { throw RunFailure.tainted(by: tainting) }
+      let context = RunContext(store: store, cluster: try MemoryCluster(store, workers, history))
       do {
         return try await program.run(in: context, endpoints: nil)
-      } catch {
-        if try isKill(error) || store.retractions() == retractions { throw error }
+      } catch is MemoryCluster.Replaced {
+        continue
       }
     }
-  }
-
-  private func isKill(_ error: any Error) -> Bool {
-    error as? StoreError == .io(path: folder + "/run.sqlite", reason: "\(Killed())")
   }
 }
 

@@ -100,20 +100,23 @@ extension JobBoard {
     return false
   }
 
+  /// How often workers that disagree recompute their results, if there is no other worker to ask.
+  private static let recomputationsMax = 7
+
   /// Resolves results that no worker can confirm.
   ///
   /// A single result is accepted. If results differ, every worker recomputes its own, which exposes
-  /// an intermittent fault. If they still differ, the job is quarantined: one of the workers is
+  /// an intermittent fault. If they keep differing, the job is quarantined: one of the workers is
   /// faulty, but it is unknown which.
   ///
   /// - Parameter workers: returns the names of the workers that may run a model's jobs.
   mutating func decideUnconfirmed(workers: (Digest) -> [String], _ effects: inout Effects) {
     for id in open.unconfirmable(by: workers) {
       guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { continue }
-      if entry.isAskedAgain {
+      if entry.recomputations == Self.recomputationsMax {
         quarantine(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
       } else {
-        entries[id]?.isAskedAgain = true
+        entries[id]?.recomputations += 1
         open.remove(id)
         putBack(id)
       }
@@ -173,7 +176,7 @@ extension JobBoard.Entry {
   var cannotConfirm: [String]? {
     if unconfirmed.isEmpty { return nil }
     let counts = Dictionary(unconfirmed.map { ($0.worker.name, 1) }, uniquingKeysWith: +)
-    let answered = counts.filter { $0.value > (isAskedAgain ? 1 : 0) }.keys
+    let answered = counts.filter { $0.value > recomputations }.keys
     return Set(answered + failedOn + stuckOn).sorted()
   }
 }

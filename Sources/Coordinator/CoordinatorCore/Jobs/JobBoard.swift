@@ -83,8 +83,8 @@ struct JobBoard: Sendable {
     var followers: [JobID] = []
     /// Results that another worker has to confirm, in order of arrival.
     var unconfirmed: [UnconfirmedResult] = []
-    /// The results differ, so their workers are recomputing them.
-    var isAskedAgain = false
+    /// How often the workers have been asked to recompute their results, because these differ.
+    var recomputations = 0
   }
 
   var entries: [JobID: Entry] = [:]

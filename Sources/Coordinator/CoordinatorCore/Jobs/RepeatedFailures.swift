@@ -3,7 +3,7 @@ import ComdDomain
 /// Distinguishes transient failures from permanent ones. It records the failures of one task that
 /// several workers try: a training run, or the jobs of a model.
 ///
-/// The task is hopeless when
+/// The failures are fatal when
 /// 1. two workers have failed for a reason that is not specific to one machine, or
 /// 2. every connected worker has failed twice, the second time in a new try. Lost workers that may
 ///    return are waited for.
@@ -59,7 +59,7 @@ struct RepeatedFailures: Sendable {
   /// - Parameters:
   ///   - workers: all connected workers that could.
   ///   - isAnyoneAway: a lost worker may return; it is given `patience` to do so.
-  mutating func isHopeless(
+  mutating func areFatal(
     for workers: [WorkerID], isAnyoneAway: Bool, patience: Duration, at now: Moment
   ) -> Bool {
     if records.isEmpty { return false }

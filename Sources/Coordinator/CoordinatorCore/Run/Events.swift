@@ -69,15 +69,19 @@ public struct JobOutlook: Hashable, Sendable {
   /// The names of the job arrays that have work left. When one is done, the rate is measured anew,
   /// because one model's rate says nothing about another's.
   public var activeArrays: Set<String>
+  /// Whether the recipe may now read the results of all jobs so far. Until it does, a faulty
+  /// worker's results can still be replaced.
+  public var usesResults: Bool
 
   public init(
     unsubmitted: Int = 0, dependent: Int = 0, toleratesFailures: Bool = false,
-    activeArrays: Set<String> = []
+    activeArrays: Set<String> = [], usesResults: Bool = false
   ) {
     self.unsubmitted = unsubmitted
     self.dependent = dependent
     self.toleratesFailures = toleratesFailures
     self.activeArrays = activeArrays
+    self.usesResults = usesResults
   }
 
   /// Until the recipe has said how many jobs a phase has, no number of failures is too large.
@@ -156,8 +160,8 @@ public enum Request: Hashable, Sendable {
   /// The run cannot continue: report the reason and stop, as if the operator had asked for it. No
   /// effects follow this one.
   case fail(RunFailure)
-  /// A worker was faulty, and the store may have retracted results. Continue with a new state
-  /// machine that is restored from it, and run the recipe from the top. No effects follow this one.
+  /// A faulty worker has been excluded. Continue as after a crash: restore a new state machine from
+  /// the store, and run the recipe from the top. No effects follow this one.
   case startAgain
 }
 

@@ -84,7 +84,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .duplicateResultMismatch(let job, let worker):
       "\(worker) returned a different result for \(job)"
     case .corruptsResults(let faulty):
-      "\(faulty). The worker is excluded, and its unconfirmed results are recomputed"
+      "\(faulty). The worker is excluded, and its unverified results are removed"
     case .invalidMessage(let worker, let invalidMessage):
       "dropped an invalid message from \(worker): \(invalidMessage)"
     case .stepAborted(let training, let step, let attempt, let reason):

@@ -42,8 +42,8 @@ public struct PhaseSummary: Hashable, Sendable {
   }
 }
 
-/// Why a run cannot continue. This is not part of the run's state: after a restart, the run tries
-/// again where it stopped.
+/// Why a run cannot continue. After a restart, the run tries again where it stopped, unless it is
+/// tainted.
 public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   /// No worker can compute this step.
   case training(TrainingID, step: Int, [WorkerFailure])
@@ -55,6 +55,8 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   case tooManyQuarantined(PhaseSummary, jobs: Int, allowed: Int)
   /// No job of a phase has produced a usable result. `advice` says why, if some did succeed.
   case noUsableResults(PhaseSummary, advice: String = "")
+  /// The run has used unverified results or gradients of these faulty workers.
+  case tainted(by: [String])
 
   public var description: String {
     switch self {
@@ -76,6 +78,9 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
       "\(summary.phase.title) has no usable results: \(summary.quarantined) of \(summary.ended) "
         + "jobs were quarantined. \(summary.quarantined > 0 ? retryAdvice : "")\(advice)"
         + list(summary.firstQuarantined, of: summary.quarantined)
+    case .tainted(let workers):
+      "the run cannot continue, because it has used unverified results of a faulty worker: "
+        + workers.joined(separator: ", ")
     }
   }
 }

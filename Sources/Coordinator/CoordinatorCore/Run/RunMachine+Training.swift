@@ -12,26 +12,20 @@ extension RunMachine {
   /// Whether stopping now would waste training. In a paused run, this ends with a checkpoint.
   package var isTrainingBusy: Bool { training?.isBusy == true }
 
-  /// Whether this training run has finished, or its results were retracted.
+  /// Whether this training run has finished.
   func isOver(_ id: TrainingID) -> Bool {
-    phase == .finished || trainings[id]?.isVoid == true || trainings[id]?.export != nil
+    phase == .finished || trainings[id]?.export != nil
   }
 
   /// Resumes the training run that began before a restart, or else begins this plan.
-  mutating func train(_ requested: TrainingPlan, at now: Moment, _ effects: inout Effects) {
+  mutating func train(_ plan: TrainingPlan, at now: Moment, _ effects: inout Effects) {
     precondition(restored == nil, "a recipe enters a phase before it trains")
-    let id = requested.training
-    if let begun = trainings[id], !begun.isVoid {
+    let id = plan.training
+    if let begun = trainings[id] {
       if let export = begun.export { return effects.request(.deliverStudent(export)) }
       return start(begun, isNew: false, at: now, &effects)
     }
-    var plan = requested
     effects.persist(.trainingPlanned(plan))
-    if let void = trainings[id] {
-      // Workers may still hold state from the plan that this one replaces.
-      plan.rollbackGeneration = void.attempt + 1
-      effects.persist(.rolledBack(id, attempt: plan.rollbackGeneration, toBeginning: true))
-    }
     let begun = RestoredTraining(
       plan: plan, attempt: plan.rollbackGeneration, stepsCommitted: 0, lastTotals: nil, export: nil)
     trainings[id] = begun
@@ -66,11 +60,14 @@ extension RunMachine {
     training = present
     if present.committed > 0 { scheduler.registry.fixKernelSet() }
     if !effects.wrong.isEmpty { return }
-    if let failure = present.hopeless { return abortRun(failure, &effects) }
+    if let failure = present.fatalFailure { return abortRun(failure, &effects) }
     guard let export else { return }
     memberRecords = present.records
     training = nil
     for worker in scheduler.registry.ids { effects.send(worker, .endTraining(export.training)) }
+    if !present.unconfirmed.isEmpty {
+      effects.persist(.gradientsUsed(from: present.unconfirmed.keys.sorted()))
+    }
     finish(export, &effects)
   }
 

@@ -22,8 +22,11 @@ public struct RunMachine: Sendable {
   var trainings: [TrainingID: RestoredTraining] = [:]
   /// Each worker's record from earlier training runs, by name.
   var memberRecords: [String: MemberRecord] = [:]
-  /// Why the run cannot continue. Once this is set, events have no effects.
-  var failure: RunFailure?
+  /// Why the run cannot continue. Once this is set, events have no effects. The state machine of a
+  /// tainted run has it from the start.
+  public internal(set) var failure: RunFailure?
+  /// The number of the last job whose result this state machine has marked as used.
+  private var lastUsedJob: Int64 = 0
   /// A new state machine has taken over, so events have no effects.
   private var isReplaced = false
   /// The state from the store, until the recipe has entered its first phase.
@@ -41,6 +44,7 @@ public struct RunMachine: Sendable {
     self.address = address
     self.restored = restored
     phase = restored.phase
+    if !restored.taintedBy.isEmpty { failure = .tainted(by: restored.taintedBy) }
     for training in restored.trainings { trainings[training.plan.training] = training }
     let registry = WorkerRegistry(
       revoked: revoked, kernelSet: settings.kernelSet, protocolVersion: settings.protocolVersion,
@@ -67,7 +71,9 @@ public struct RunMachine: Sendable {
     switch event {
     case .phaseBegan(let phase, let keepsJobs):
       enter(phase, keepsJobs: keepsJobs, at: now, &effects)
-    case .submitted(let requests, let outlook): add(requests, outlook, &effects)
+    case .submitted(let requests, let outlook):
+      add(requests, outlook, &effects)
+      if outlook.usesResults { markResultsUsed(&effects) }
     case .trainingRequested(let plan): train(plan, at: now, &effects)
     case .received(let message, let worker): received(message, from: worker, at: now, &effects)
     case .disconnected(let worker): scheduler.disconnected(worker, at: now, &effects)
@@ -181,6 +187,12 @@ public struct RunMachine: Sendable {
     scheduler.offerJobsToAll()
   }
 
+  private mutating func markResultsUsed(_ effects: inout Effects) {
+    guard lastUsedJob < scheduler.board.created else { return }
+    lastUsedJob = scheduler.board.created
+    effects.persist(.resultsUsed(throughJob: JobID(lastUsedJob)))
+  }
+
   private mutating func deliverEndedJobs(_ effects: inout Effects) {
     let ended = effects.settled
     effects.settled = []
@@ -250,8 +262,8 @@ public struct RunMachine: Sendable {
     }
   }
 
-  /// Excludes faulty workers. The store retracts their results, and a new state machine resumes
-  /// from what is left.
+  /// Excludes faulty workers. The store removes their unconfirmed results, and a new state machine
+  /// resumes from what is left, unless the run is tainted.
   private mutating func excludeFaultyWorkers(_ effects: inout Effects) {
     var named: Set<String> = []
     for faulty in effects.wrong where named.insert(faulty.name).inserted {

@@ -35,7 +35,7 @@ struct MemberRecord: Sendable {
   var isAwaited: Bool { stepsOwed == 0 && !isExcluded }
   var isTrusted: Bool { !isExcluded && suspensions <= Self.suspensionsTrusted }
 
-  mutating func keptOthersWaiting() {
+  mutating func recordDelay() {
     waits = min(waits + 1, Self.waitsMax)
     stepsOwed = 1 << waits
   }

@@ -13,7 +13,7 @@ extension TrainingMachine {
     if export.results.isEmpty {
       let isLate = now >= export.deadline
       if isLate, let exporter = export.exporter {
-        records[exporter.name, default: MemberRecord()].keptOthersWaiting()
+        records[exporter.name, default: MemberRecord()].recordDelay()
       }
       if export.plan != nil, now >= export.gatherUntil { export.hasGathered = true }
       let reliable = finishers.filter { record(of: $0).isAwaited }

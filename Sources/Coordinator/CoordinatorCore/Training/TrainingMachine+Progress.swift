@@ -16,13 +16,13 @@ extension TrainingMachine {
       effects.note(.trainingFailed(plan.training, on: worker, failure))
       suspend(worker, at: now)
       participants[worker]?.trainingStatus = trainingStatus
-      participants[worker]?.tries = (tries, known.forgiven)
+      participants[worker]?.tries = (tries, known.cleared)
       participants[worker]?.loseState()
       if case .exporting(var export) = mode {
         export.plan = nil
         mode = .exporting(export)
       }
-      failures.failed(failure, on: worker, tries: tries - known.forgiven, at: now)
+      failures.failed(failure, on: worker, tries: tries - known.cleared, at: now)
     case .preparing:
       if participant.progress == nil { participants[worker]?.trainingStatus = trainingStatus }
     case .following(let progress):

@@ -76,7 +76,7 @@ extension TrainingMachine {
   /// A wait for the newest state is over.
   private mutating func noteAbsence() {
     let silent = participants.filter { $0.value.trainingStatus == nil }.map(\.key.name)
-    for name in absent.union(silent) { records[name, default: MemberRecord()].keptOthersWaiting() }
+    for name in absent.union(silent) { records[name, default: MemberRecord()].recordDelay() }
   }
 
   /// Excludes draining workers that keep no shard, if the others can do the step without them.

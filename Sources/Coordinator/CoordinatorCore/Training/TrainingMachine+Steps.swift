@@ -10,9 +10,9 @@ extension TrainingMachine {
     at now: Moment, isPaused: Bool, _ effects: inout Effects
   ) -> TrainingExport? {
     self.isPaused = isPaused
-    abortIfHopeless(at: now)
+    abortIfFailuresAreFatal(at: now)
     tellPeers(at: now, &effects)
-    while hopeless == nil, effects.wrong.isEmpty {
+    while fatalFailure == nil, effects.wrong.isEmpty {
       switch mode {
       case .between:
         guard decideNext(at: now, &effects) else { return nil }
@@ -31,16 +31,16 @@ extension TrainingMachine {
     return nil
   }
 
-  private mutating func abortIfHopeless(at now: Moment) {
+  private mutating func abortIfFailuresAreFatal(at now: Moment) {
     if failures.records.isEmpty { return }
-    let isHopeless = failures.isHopeless(
+    let areFatal = failures.areFatal(
       for: participants.filter {
         $1.progress != nil || record(of: $0).isAwaited || failures.hasFailed($0)
           || $1.trainingStatus == .preparing && record(of: $0).waits < 4
       }.map(\.key),
       isAnyoneAway: isAnyoneAway, patience: timing.statePatience,
       at: now)
-    if isHopeless { hopeless = .training(plan.training, step: position, failures.all) }
+    if areFatal { fatalFailure = .training(plan.training, step: position, failures.all) }
   }
 
   /// - Returns: whether the mode changed.
@@ -66,7 +66,7 @@ extension TrainingMachine {
     case .go(let all):
       if case .gathering(let missing) = lastWait {
         for worker in missing where quorum.preparing.contains(worker) {
-          records[worker.name, default: MemberRecord()].keptOthersWaiting()
+          records[worker.name, default: MemberRecord()].recordDelay()
         }
       }
       if position == stepsTotal {
@@ -160,7 +160,7 @@ extension TrainingMachine {
       for worker in disconnected(among: round.needed.sorted()).sorted()
       where participants.count > 2 && !isReported(worker) {
         suspend(worker, at: now)
-        records[worker.name]?.keptOthersWaiting()
+        records[worker.name]?.recordDelay()
       }
       abort(round, .linkBroken(from: link.from, to: link.to), &effects)
       return true
@@ -191,7 +191,7 @@ extension TrainingMachine {
     if missing.count < round.voters.count {
       for worker in timeouts > 1 ? missing : known {
         suspend(worker, at: now)
-        records[worker.name]?.keptOthersWaiting()
+        records[worker.name]?.recordDelay()
       }
       return
     }
@@ -216,7 +216,7 @@ extension TrainingMachine {
   /// not at fault.
   private mutating func clearSuspicions() {
     guard let last = excludedInTurn.popLast() else { return }
-    records[last]?.keptOthersWaiting()
+    records[last]?.recordDelay()
     for name in excludedInTurn where name != last { records[name]?.suspendedUntil = nil }
     excludedInTurn = []
   }
@@ -259,7 +259,7 @@ extension TrainingMachine {
     let all = round.plan.shards.indices.compactMap { sums[$0]?.sum }
     if mustRepeat(round, totals, all, at: now, &effects) { return }
     guard totals.isFinite else {
-      hopeless = .notFinite(plan.training, step: round.plan.step, loss: totals.loss)
+      fatalFailure = .notFinite(plan.training, step: round.plan.step, loss: totals.loss)
       return
     }
     commit(round, totals, at: now, &effects)
@@ -280,7 +280,7 @@ extension TrainingMachine {
     }
     // Steps that are repeated after a rollback do not show that the next one will work.
     if position > committed {
-      forgive(Set(round.plan.rankOwners).sorted().map { round.plan.members[$0].worker })
+      clearFailures(of: Set(round.plan.rankOwners).sorted().map { round.plan.members[$0].worker })
     }
     committed = max(committed, position)
     let isSaved = beginSaving(round, at: now)
@@ -307,7 +307,7 @@ extension TrainingMachine {
   }
 
   /// Clears the failures of members that have just computed a new step.
-  private mutating func forgive(_ members: [WorkerID]) {
+  private mutating func clearFailures(of members: [WorkerID]) {
     if failures.records.isEmpty { return }
     for worker in members {
       if let failed = participants[worker]?.tries?.failed {

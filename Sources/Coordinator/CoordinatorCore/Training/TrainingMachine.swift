@@ -29,9 +29,9 @@ struct TrainingMachine: Sendable {
     var memberSince: Int?
     /// Seconds per virtual rank, as last measured.
     var pace: Double?
-    /// Counts of its failures, as it numbers them. `failed`: the newest. `forgiven`: the newest
+    /// Counts of its failures, as it numbers them. `failed`: the newest. `cleared`: the newest
     /// that no longer counts, because it succeeded later or was not connected yet.
-    var tries: (failed: Int, forgiven: Int)?
+    var tries: (failed: Int, cleared: Int)?
 
     var failure: JobFailure? {
       if case .failed(let failure, _) = trainingStatus { failure } else { nil }
@@ -191,7 +191,7 @@ struct TrainingMachine: Sendable {
   var isPaused = false
   var failures = RepeatedFailures()
   /// Why training cannot continue.
-  var hopeless: RunFailure?
+  var fatalFailure: RunFailure?
 
   /// - Parameter isNew: false after a restart, when workers are still coming back.
   init(
@@ -244,7 +244,7 @@ struct TrainingMachine: Sendable {
 
   mutating func left(_ worker: WorkerID) {
     if case .gathering(let missing) = waiting, missing.contains(worker) {
-      records[worker.name, default: MemberRecord()].keptOthersWaiting()
+      records[worker.name, default: MemberRecord()].recordDelay()
     }
     participants[worker] = nil
     failures.left(worker)

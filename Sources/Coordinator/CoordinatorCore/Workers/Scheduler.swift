@@ -358,9 +358,9 @@ struct Scheduler: Sendable {
     let patience = board.timing.statePatience
     for (model, trial) in failing.sorted(by: { $0.key < $1.key }) {
       let able = staying.filter { board.servers.mayCompute(model, $0.name) }
-      let isHopeless = board.trials[model]?.failures.isHopeless(
+      let areFatal = board.trials[model]?.failures.areFatal(
         for: able, isAnyoneAway: !absentWorkers.isEmpty, patience: patience, at: now)
-      if isHopeless == true { return (model, trial.failures.all) }
+      if areFatal == true { return (model, trial.failures.all) }
     }
     return nil
   }

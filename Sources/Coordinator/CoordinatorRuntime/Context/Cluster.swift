@@ -4,7 +4,7 @@ package import ComdDomain
 /// What computes for a recipe: the coordinator with its workers, or in tests a few lines in memory.
 ///
 /// Every result is in the run's store before it is returned. Any call may throw `RunFailure`, or
-/// `ResultsRetracted` if the recipe has to run again from the top.
+/// `Restarted` if the recipe has to run again from the top.
 package protocol Cluster: Sendable {
   /// See `Event.phaseBegan`.
   func enter(_ phase: RunPhase, keepsJobs: Bool) async throws

@@ -22,6 +22,7 @@ package final class RequestStream {
   private(set) var missing = 0
 
   private let context: RunContext
+  private let usesRepliesAtOnce: Bool
   private let toleratesFailures: Bool
   private let maxMissing: Int
   private let lists: [Requests]
@@ -45,14 +46,16 @@ package final class RequestStream {
 
   /// - Parameters:
   ///   - stage: its total also counts the requests that ended before a restart.
+  ///   - usesRepliesAtOnce: false if the recipe reads no result until all requests have ended.
   ///   - maxMissing: see `RunContext.ask`.
   init(
-    _ lists: [Requests], as stage: Stage, in context: RunContext, toleratesFailures: Bool,
-    maxMissing: Int
+    _ lists: [Requests], as stage: Stage, in context: RunContext, usesRepliesAtOnce: Bool,
+    toleratesFailures: Bool, maxMissing: Int
   ) {
     self.stage = stage
     self.lists = lists
     self.context = context
+    self.usesRepliesAtOnce = usesRepliesAtOnce
     self.toleratesFailures = toleratesFailures
     self.maxMissing = maxMissing
     unsent = lists.map { $0.positions[...] }
@@ -125,9 +128,10 @@ package final class RequestStream {
     added = []
     let new = try withoutStoredJobs(requests)
     for request in new { awaited[request.label] = request.address }
+    let haveAllEnded = awaited.isEmpty && unsentCount == 0
     let outlook = JobOutlook(
       unsubmitted: unsentCount, dependent: dependent, toleratesFailures: toleratesFailures,
-      activeArrays: Set(unanswered.keys))
+      activeArrays: Set(unanswered.keys), usesResults: usesRepliesAtOnce || haveAllEnded)
     window = try await context.cluster.submit(new, outlook: outlook)
   }
 
@@ -164,7 +168,7 @@ package final class RequestStream {
       case (.done(let result), isSameRequest: true):
         replies.append(Reply(label: request.label, result: result))
       case (.quarantined, isSameRequest: true): replies.append(Reply(label: request.label))
-      case (.retracted, _), (_, isSameRequest: false):
+      case (_, isSameRequest: false):
         outdated.append(job.id)
         new.append(request)
       }

@@ -13,32 +13,24 @@ package import ComdStore
 /// In return, a recipe has to be deterministic. What it decides from the clock or the budget
 /// belongs in `once`, and it must not depend on the order in which results arrive.
 ///
-/// If a worker turns out to be faulty, the store forgets everything since the last finished
-/// training run. The next call then throws `ResultsRetracted`, and the coordinator runs the recipe
-/// again.
-///
 /// A recipe makes one call at a time.
 package final class RunContext {
   package let store: RunStore
   package let progress: RecipeProgress
   let cluster: any Cluster
-  private let knownRetractions: Int
 
-  package init(store: RunStore, cluster: any Cluster, progress: RecipeProgress = RecipeProgress())
-    throws
-  {
+  package init(store: RunStore, cluster: any Cluster, progress: RecipeProgress = RecipeProgress()) {
     self.store = store
     self.cluster = cluster
     self.progress = progress
-    knownRetractions = try store.retractions()
   }
 
-  // MARK: Phases and decisions
+  // MARK: Phases and facts
 
   /// Runs one phase, unless the run has finished it before.
   ///
-  /// - Returns: what `body` returns, now or at that time. It is stored as JSON, so it should be
-  ///   small: see `record`.
+  /// - Returns: what `body` returns, now or at that time. It is stored as a fact under the
+  ///   phase's name, so it should be small: see `record`.
   package func phase<Value: Codable>(_ phase: RunPhase, _ body: () async throws -> Value)
     async throws -> Value
   {
@@ -56,15 +48,15 @@ package final class RunContext {
     }
   }
 
-  /// Returns the value that is stored under `name`, or else computes and stores it.
+  /// Returns the fact that is stored under `name`, or else computes it and stores it as JSON.
   package func once<Value: Codable>(_ name: String, _ decide: () async throws -> Value) async throws
     -> Value
   {
-    // The explicit wrapping distinguishes a stored nil from a decision that was never made.
-    if let stored: Value = try store.decision(name) as Value? { return stored }
+    // The explicit wrapping distinguishes a stored nil from a fact that was never stored.
+    if let stored: Value = try store.value(name) as Value? { return stored }
     let value = try await decide()
     try Task.checkCancellation()
-    try store.setDecision(name, value, knownRetractions: knownRetractions)
+    try store.setValue(name, value)
     return value
   }
 
@@ -75,15 +67,13 @@ package final class RunContext {
   /// - Parameter keepsJobs: false if the phase's inputs have changed since it was interrupted.
   package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
     progress.update { $0.stage = nil }
-    let areOutdated = try store.value(RunStore.outdatedJobsFact) == true
-    try await cluster.enter(phase, keepsJobs: keepsJobs && !areOutdated)
-    if areOutdated { try store.setValue(RunStore.outdatedJobsFact, false) }
+    try await cluster.enter(phase, keepsJobs: keepsJobs)
   }
 
-  /// Stores rows for later phases and for reports. A phase that is interrupted and runs again may
-  /// write them again.
+  /// Appends rows for later phases and for reports. A phase that is interrupted and runs again may
+  /// write them again, which has no effect.
   package func record(_ records: [Record]) throws {
-    try store.write(records, knownRetractions: knownRetractions)
+    try store.write(records)
   }
 
   package func show(_ message: RecipeMessage) async { await cluster.show(message) }
@@ -100,7 +90,8 @@ package final class RunContext {
   ///   - maxMissing: how many requests may be without a result if a limit is reached. The default
   ///     is none, or any number if failures are tolerated.
   ///   - followedBy: how many further requests the phase is expected to send.
-  ///   - onResult: called with each result that was not there before, in any order.
+  ///   - onResult: called with each result that was not there before, in any order. It is only
+  ///     for messages, because a result may be replaced until this call returns.
   /// - Returns: the limit that has declined some of the requests; nil if none has.
   /// - Throws: `RunFailure` if too many requests are quarantined, or all of them.
   ///   `Budget.End.limit` if too many are missing at a limit.
@@ -113,8 +104,9 @@ package final class RunContext {
     var stage = stage
     stage.total = lists.map(\.positions.count).reduce(0, +)
     let stream = RequestStream(
-      try lists.map(withoutEnded), as: stage, in: self, toleratesFailures: toleratesFailures,
-      maxMissing: maxMissing ?? (toleratesFailures ? .max : 0))
+      try lists.map(withoutEnded), as: stage, in: self, usesRepliesAtOnce: false,
+      toleratesFailures: toleratesFailures, maxMissing: maxMissing ?? (toleratesFailures ? .max : 0)
+    )
     stream.dependent = dependent
     while let reply = try await stream.next() {
       if let result = reply.result { await onResult(result) }
@@ -144,7 +136,8 @@ package final class RunContext {
   package func stream(_ list: Requests, as stage: Stage = Stage("Answering")) -> RequestStream {
     var stage = stage
     stage.total = list.positions.count
-    return RequestStream([list], as: stage, in: self, toleratesFailures: false, maxMissing: 0)
+    return RequestStream(
+      [list], as: stage, in: self, usesRepliesAtOnce: true, toleratesFailures: false, maxMissing: 0)
   }
 
   /// How the jobs of the current phase have ended, with the records that `lists` name for them.
@@ -187,7 +180,7 @@ package final class RunContext {
   /// - Parameter makePlan: builds the samples and the plan. It is only called if no plan is stored.
   /// - Returns: the digest of the trained student's manifest.
   package func train(_ id: TrainingID, makePlan: () throws -> TrainingPlan) async throws -> Digest {
-    let begun = try store.trainings().first { $0.plan.training == id && !$0.isVoid }
+    let begun = try store.trainings().first { $0.plan.training == id }
     let plan = try begun?.plan ?? makePlan()
     precondition(plan.training == id, "the plan is that of \(id)")
     if plan.stepsTotal > 0 {
@@ -195,12 +188,4 @@ package final class RunContext {
     }
     return try await cluster.train(plan).model
   }
-}
-
-extension RunStore {
-  fileprivate static let outdatedJobsFact = "outdated_jobs"
-
-  /// Has the resumed run discard the open jobs of its interrupted phase, because the settings that
-  /// their requests were built from have changed.
-  package func markJobsOutdated() throws { try setValue(Self.outdatedJobsFact, true) }
 }

@@ -1,8 +1,8 @@
 public import ComdDomain
 public import ComdTasks
 
-/// A row that a recipe stores for its own later phases, and for reports and the dashboard. There
-/// may be millions, which is why they are tables and not decisions.
+/// A row that a recipe appends to a table, for its own later phases and for reports and the
+/// dashboard. There may be millions, which is why they are not facts. No row is ever changed.
 public enum Record: Hashable, Sendable {
   /// New instructions, which enter the cache pool and the tuning pool of `iteration`.
   case instructions([Instruction], iteration: Int)
@@ -13,11 +13,42 @@ public enum Record: Hashable, Sendable {
   case score(EvaluationScore)
 }
 
+extension RunStore {
+  /// Writes records in one transaction. Writing a record again has no effect.
+  public func write(_ records: [Record]) throws(StoreError) {
+    if records.isEmpty { return }
+    try write { db in
+      try db.transaction {
+        for record in records { try RecordWriter(db: db).write(record) }
+      }
+    }
+  }
+
+  /// Fixes the inputs of a run, together with the records of those that come from the user's files.
+  public func fixInputs(_ records: [Record]) throws(StoreError) {
+    try write { db in
+      try db.transaction {
+        for record in records { try RecordWriter(db: db).write(record) }
+        try db.setFact(fixedInputsFact, "true")
+      }
+    }
+  }
+
+  /// Whether `fixInputs` has been called. Until then, the user may change the run's data.
+  public func hasFixedInputs() throws(StoreError) -> Bool { try fact(fixedInputsFact) != nil }
+
+  /// Whether the run has got beyond reading its inputs. Until then, all settings may change.
+  public func hasStarted() throws(StoreError) -> Bool {
+    if try hasFixedInputs() { return true }
+    return try phase() != .preparing
+  }
+}
+
+private let fixedInputsFact = "fixed_inputs"
+
 /// Writes records within one transaction.
-struct RecordWriter {
+private struct RecordWriter {
   let db: Database
-  /// The value of the column `after_training`; nil for inputs, which are derived from no result.
-  let afterTraining: Int?
 
   func write(_ record: Record) throws {
     switch record {
@@ -65,11 +96,9 @@ struct RecordWriter {
       into: "instruction_details", [instruction.id.number, messages, instruction.reference])
   }
 
-  /// - Parameter values: of all columns but the last, which is `after_training`.
   private func insert(into table: String, _ values: SQLValues) throws {
-    let placeholders = String(repeating: "?, ", count: values.count)
-    try db.run(
-      "INSERT OR IGNORE INTO \(table) VALUES (\(placeholders)?)", values + [afterTraining])
+    let placeholders = Array(repeating: "?", count: values.count).joined(separator: ", ")
+    try db.run("INSERT OR IGNORE INTO \(table) VALUES (\(placeholders))", values)
   }
 }
 

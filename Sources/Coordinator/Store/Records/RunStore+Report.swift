@@ -129,19 +129,19 @@ extension Database {
     func duplicates(_ comparison: ComparisonCode) throws -> Int {
       try count("SELECT count(*) FROM duplicates WHERE comparison = ?", [comparison])
     }
-    let wasDone = "state IN (\(code: .done, .retracted))"
-    let ended = try states("\(wasDone) OR state IN (\(code: .quarantined, .discarded))")
+    let isDone = "state = \(code: .done)"
+    let ended = try states("\(isDone) OR state IN (\(code: .quarantined, .discarded))")
     let created = try count("SELECT count(*) FROM jobs")
     let withoutResult = try count(
       """
-      SELECT count(*) FROM job_states s WHERE \(wasDone)
+      SELECT count(*) FROM job_states s WHERE \(isDone)
       AND NOT EXISTS (SELECT 1 FROM results r WHERE r.id = s.result)
       """)
     let confirmed = try count("SELECT count(*) FROM steps WHERE confirmed = 1")
     let differing = try duplicates(.different)
     return RunReport.Jobs(
-      accepted: try states("\(wasDone) AND accepted_attempt IS NOT NULL"),
-      reused: try states("\(wasDone) AND accepted_attempt IS NULL"),
+      accepted: try states("\(isDone) AND accepted_attempt IS NOT NULL"),
+      reused: try states("\(isDone) AND accepted_attempt IS NULL"),
       attempts: try count("SELECT count(*) FROM attempts"),
       reassigned: try count("SELECT count(*) FROM attempts WHERE attempt > 1"),
       failures: try count("SELECT count(*) FROM attempts WHERE outcome = \(code: .failure)"),

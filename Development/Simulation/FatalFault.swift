@@ -4,7 +4,7 @@ import ComdExchangePlan
 
 /// A task that no worker can complete, in some of the simulated worlds. The run must abort with
 /// this reason.
-enum Hopeless: Hashable, Sendable {
+enum FatalFault: Hashable, Sendable {
   /// One training sample has an unreadable image.
   case sample(TrainingID, step: Int, rank: Int)
   case notFinite(TrainingID, step: Int)
@@ -15,22 +15,22 @@ enum Hopeless: Hashable, Sendable {
 }
 
 extension World {
-  /// Makes one world in six hopeless.
-  mutating func becomeHopeless(seed: UInt64) {
+  /// Gives one world in six a fatal fault.
+  mutating func addFatalFault(seed: UInt64) {
     var random = SeededRandom(seed: seed, "hopeless")
     guard random.below(6) == 0 else { return }
     let trainings = workload.trainingsWithSteps.prefix(2)
     guard let training = random.shuffled(Array(trainings)).first else { return }
     let model = random.below(2) == 0 ? workload.teacher : workload.start.student
     switch random.below(6) {
-    case 0, 1: hopeless = .sample(training, step: random.below(2), rank: random.below(3))
-    case 2: hopeless = .notFinite(training, step: random.below(2))
-    case 3: hopeless = .model(model, .modelUnusable(model, "a shard is missing"))
-    case 4: hopeless = .model(model, .outOfMemory("20 GiB are needed"))
+    case 0, 1: fatalFault = .sample(training, step: random.below(2), rank: random.below(3))
+    case 2: fatalFault = .notFinite(training, step: random.below(2))
+    case 3: fatalFault = .model(model, .modelUnusable(model, "a shard is missing"))
+    case 4: fatalFault = .model(model, .outOfMemory("20 GiB are needed"))
     default:
       let count = random.below(2) == 0 ? 4 : 30
       let tooLong = count == 4 ? 4 : 11 + random.below(10)
-      hopeless = .items(tooLong: tooLong, of: count)
+      fatalFault = .items(tooLong: tooLong, of: count)
       workload.start.items = (0..<count).map { number in
         Workload.Item(text: "\(number < tooLong ? poison : "item") \(number)")
       }
@@ -39,7 +39,7 @@ extension World {
 
   /// Why no worker can use a model.
   func failure(with model: Digest) -> JobFailure? {
-    if case .model(model, let failure) = hopeless { failure } else { nil }
+    if case .model(model, let failure) = fatalFault { failure } else { nil }
   }
 
   /// Why no worker can do a job.
@@ -48,7 +48,7 @@ extension World {
   /// Whether a training run has ended because no worker can use its model. Normally jobs end the
   /// run earlier, unless a lying worker has completed them.
   func explains(_ failure: RunFailure) -> Bool {
-    guard case .model(_, let reason) = hopeless, case .training(_, _, let failures) = failure
+    guard case .model(_, let reason) = fatalFault, case .training(_, _, let failures) = failure
     else { return false }
     return failures.count { $0.failure == reason } > 1
   }
@@ -57,7 +57,7 @@ extension World {
   func failure(
     of training: TrainingID, _ step: Int, _ program: [ReductionInstruction]
   ) -> JobFailure? {
-    guard case .sample(training, step, let rank) = hopeless, program.contains(.push(rank: rank))
+    guard case .sample(training, step, let rank) = fatalFault, program.contains(.push(rank: rank))
     else {
       return nil
     }
@@ -75,6 +75,7 @@ extension RunFailure {
     case .model(let model, _, _): "model \(model)"
     case .tooManyQuarantined(let summary, _, _): "too much was quarantined in \(summary.phase.name)"
     case .noUsableResults(let summary, _): "no usable results from \(summary.phase.name)"
+    case .tainted(let workers): "tainted by \(workers)"
     }
   }
 }
