@@ -223,8 +223,7 @@ let package = Package(
       "Coordinator", "ComdStore",
       [
         "ComdDomain", "ComdDistillation", "ComdBlobStore", "ComdWireFormat", "ComdExecutors",
-        "ComdLocks", "ComdTasks",
-        "CComdSQLite",
+        "ComdLocations", "ComdLocks", "ComdTasks", "CComdSQLite",
       ]),
     module(
       "Coordinator", "ComdCoordinatorRuntime",

@@ -3,12 +3,9 @@
 
 usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--wrong FRACTION]
        fewer_answers.py TASK_FOLDER features|depths|speed --against STUDENT... [--unseen N]
-       fewer_answers.py TASK_FOLDER add --new CLASS --formerly CLASS
        fewer_answers.py
 
   label     `comd label` at 95 % on train/. Every request is counted, also the endpoint's checks.
-  add       `label` without a class, whose images get another answer, and then with it. The result
-            is that of the second call.
   run       `comd run` on train/, and its student's accuracy on test/.
   features  Stores the features of test/ for some encoders, which makes later `run`s faster.
   depths    The accuracy of other students, such as MODEL:PIXELS:LAYERS, on the answers of the
@@ -91,7 +88,6 @@ class Experiment:
         if options.unseen:
             self.data = enlarge_test_set(self.data, options.unseen, self.work / "task")
         # The answers that take the place of the classes that are left out.
-        self.substitutes = {}
 
     def comd(self, *arguments):
         with (self.work / "log").open("a") as log:
@@ -106,8 +102,7 @@ class Experiment:
     def task_options(self):
         task = json.loads((self.data / "task.json").read_text())
         if "choices" in task:
-            choices = [name for name in task["choices"] if name not in self.substitutes]
-            return ["--prompt", task["prompt"], "--choices", ",".join(choices)]
+            return ["--prompt", task["prompt"], "--choices", ",".join(task["choices"])]
         (self.work / "schema.json").write_text(json.dumps(task["schema"]))
         return ["--prompt", task["prompt"], "--schema", self.work / "schema.json"]
 
@@ -118,15 +113,15 @@ class Experiment:
         for row in rows:
             label = (draw.choice(rows) if draw.random() < self.options.wrong else row)["answer"]
             text = label if isinstance(label, str) else json.dumps(label)
-            answers[(self.data / row["image"]).read_bytes()] = self.substitutes.get(text, text)
+            answers[(self.data / row["image"]).read_bytes()] = text
         return answers
 
-    def train(self, command, run, seed, *more, part="train", earlier=None):
+    def train(self, command, run, seed, *more, part="train"):
         answers = self.teacher_answers(seed, part)
         features = self.work / "features"
         reuses = features.exists()
         arguments = [*self.task_options(), "--images", self.data / part, "--seed", seed, *more]
-        arguments += ["--results-from", earlier or features] if reuses else []
+        arguments += ["--results-from", features] if reuses else []
         start = cpu_seconds()
         with stored_teacher.serving(answers, otherwise=next(iter(answers.values()))) as url:
             self.comd(command, "--teacher", url, "--teacher-model", "m", "--dir", run, *arguments)
@@ -165,10 +160,10 @@ class Experiment:
             self.train("run", self.fresh("other"), 1, *options, part="test")
         return []
 
-    def label_once(self, name, seed, earlier=None):
+    def label_once(self, name, seed):
         folder = self.fresh(name)
         out = folder / "answers.jsonl"
-        result = self.train("label", folder / "run", seed, "--out", out, earlier=earlier)
+        result = self.train("label", folder / "run", seed, "--out", out)
         summary = json.loads((folder / "run/label/summary.json").read_text())
         result |= {key: summary["certificates"][0][key] for key in ("chosen", "drawn", "is_met")}
         return result | {"accuracy": self.accuracy(out, "train")}
@@ -176,14 +171,6 @@ class Experiment:
     def label(self):
         for seed in self.options.seeds:
             yield self.label_once("label", seed)
-
-    def add(self):
-        for seed in self.options.seeds:
-            self.substitutes = {self.options.new: self.options.formerly}
-            self.label_once("before", seed)
-            self.substitutes = {}
-            result = self.label_once("label", seed, earlier=self.work / "before/run")
-            yield result | {"arm": f"{self.options.new}, formerly {self.options.formerly}"}
 
     def run(self):
         limit = self.options.requests
@@ -195,7 +182,9 @@ class Experiment:
 
     def other_student(self, name):
         other = self.fresh("other")
-        self.comd("run", "--results-from", self.work / "run", "--dir", other, "--student", name)
+        run = self.work / "run"
+        reuse = ["--config", run / "cluster.yaml", "--results-from", run]
+        self.comd("run", *reuse, "--max-teacher-requests", 0, "--dir", other, "--student", name)
         return other / "student"
 
     def depths(self):
@@ -264,7 +253,7 @@ def seed_range(text):
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("task", type=pathlib.Path, nargs="?")
-    commands = ["label", "add", "run", "features", "depths", "speed"]
+    commands = ["label", "run", "features", "depths", "speed"]
     parser.add_argument("command", choices=commands, nargs="?")
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / ".build/fewer-answers")
@@ -274,8 +263,6 @@ def main():
     parser.add_argument("--against", nargs="+", default=[])
     parser.add_argument("--unseen", type=int)
     parser.add_argument("--arm")
-    parser.add_argument("--new")
-    parser.add_argument("--formerly")
     parser.add_argument("--turns", type=int, default=3)
     options = parser.parse_args()
     if not options.command:

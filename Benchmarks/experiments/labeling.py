@@ -50,11 +50,10 @@ class Counting(dict):
 
 
 def keep_features(run, folder):
-    """Keeps a run's features in a folder for `--results-from`, but not its split or its answers."""
+    """Keeps a run's features in a folder for `--results-from`, but not its answers."""
     folder.mkdir(exist_ok=True)
     shutil.copy(run / "run.sqlite", folder)
     with contextlib.closing(sqlite3.connect(folder / "run.sqlite")) as db, db:
-        db.execute("DELETE FROM facts WHERE key = 'task'")
         db.execute("DELETE FROM results WHERE coalesce(length(probabilities), 0) < 1000")
 
 

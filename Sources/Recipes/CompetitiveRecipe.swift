@@ -93,10 +93,6 @@ struct CompetitiveRecipe: Recipe {
     try await competitiveDistillation(run, inputs)
   }
 
-  func inherit(from earlier: String, into store: RunStore) throws {
-    try store.inheritTrainedImages(from: earlier)
-  }
-
   func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {
     try InstructionReport(inputs: inputs).complete(&report)
   }

@@ -40,7 +40,7 @@ package final class DistillationProgram: RunProgram {
     let earlierLimits = try? TeacherLimits(of: run.store)
     let preparation = try Preparation(settings, recipe: settings.recipe, in: run, log: log)
     try run.store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
-    if let earlier { try preparation.inherit(from: earlier, loggingTo: log) }
+    if let earlier { try preparation.importResults(from: earlier, loggingTo: log) }
     try self.init(preparation, fetchEncoder: fetchEncoder)
     if let earlierLimits { try logChange(from: earlierLimits) }
   }

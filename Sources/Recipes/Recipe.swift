@@ -14,9 +14,6 @@ protocol Recipe: Sendable {
   /// Files that must not change once the run has started, besides those that every run has.
   var pinnedFiles: [InputFiles] { get }
 
-  /// Takes what this run keeps of an earlier one, besides its results. The run has not started.
-  func inherit(from earlier: String, into store: RunStore) throws
-
   /// Adds the recipe's own results to a report. The run may be unfinished.
   func complete(_ report: inout RunReport, _ inputs: RunInputs) throws
 
@@ -29,8 +26,6 @@ protocol Recipe: Sendable {
 
 extension Recipe {
   var pinnedFiles: [InputFiles] { [] }
-
-  func inherit(from earlier: String, into store: RunStore) throws {}
 
   func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {}
 

@@ -5,7 +5,7 @@ import Foundation
 import ComdTasks
 
 /// Reads the whole file; reports a problem and returns nil if a required key is missing.
-func readRunSettings(_ root: Section, _ places: PathResolver, origin: RunSettings.Origin)
+func readRunSettings(_ root: Section, _ places: PathResolver)
   -> RunSettings?
 {
   // These placeholders are replaced below, or else nil is returned.
@@ -47,7 +47,7 @@ func readRunSettings(_ root: Section, _ places: PathResolver, origin: RunSetting
   let limits = root.section("max_new_tokens") { readTokenLimits($0, isTask: isTask) }
   settings.maxTokens = limits
   settings.task?.definition.maxTokens = limits.answer
-  root.section("pretrain") { readPretraining($0, origin: origin, into: &settings) }
+  root.section("pretrain") { readPretraining($0, into: &settings) }
   settings.timing = root.section("timing", readTiming)
   settings.evaluate = root.list("evaluate") { readEvaluation($0, places) }.compactMap(\.self)
   if root.entry("engine") != nil { settings.engine = root.section("engine", readEngine) }
@@ -92,7 +92,7 @@ private func readCoordinator(_ section: Section) -> CoordinatorSettings {
   section.take("control", .zeroMQ, into: &coordinator.control)
   section.take("bulk", .zeroMQ, into: &coordinator.bulk)
   section.take("dashboard", .dashboard, into: &coordinator.dashboard)
-  section.ignore("journal", because: "comd no longer records a journal; remove this key")
+  section.refuseRemoved("journal", advice: "comd no longer records a journal; remove this key")
 
   func requireDistinct(_ endpoint: Endpoint, _ key: String, from other: Endpoint, _ name: String) {
     let takesAnyPort = endpoint.port == 0

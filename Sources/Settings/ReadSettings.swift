@@ -6,15 +6,6 @@ extension RunSettings {
   /// Whether the files and folders that the settings name must exist.
   public enum Inputs: Hashable, Sendable { case mustExist, unchecked }
 
-  /// Where a config file comes from, which decides what happens to the keys of removed features.
-  public enum Origin: Hashable, Sendable {
-    /// It configures a run, so a key that used to change the result is an error.
-    case user
-    /// An earlier run has saved it. Such keys are ignored with a warning, so that the answers of
-    /// that run can still be used.
-    case earlierRun
-  }
-
   /// The number of instructions per image that the teacher has to generate; nil if the
   /// instructions file exists.
   public var instructionsToGenerate: Int? {
@@ -23,28 +14,24 @@ extension RunSettings {
 
   /// Loads and validates a config file; relative paths are resolved against the file's folder.
   ///
-  /// - Parameter onWarning: is called for each key that is ignored.
   /// - Throws: all problems at once, each with its line, its key and the allowed values.
   public static func load(
-    file: String, inputs: Inputs = .unchecked, origin: Origin = .user,
-    onWarning: (SettingsProblem) -> Void = { _ in }
+    file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> RunSettings {
-    try parse(readConfig(file), file: file, inputs: inputs, origin: origin, onWarning: onWarning)
+    try parse(readConfig(file), file: file, inputs: inputs)
   }
 
   /// Parses and validates the text of a config file. `file` appears in error messages, and relative
   /// paths are resolved against its folder.
   public static func parse(
-    _ text: String, file: String, inputs: Inputs = .unchecked, origin: Origin = .user,
-    onWarning: (SettingsProblem) -> Void = { _ in }
+    _ text: String, file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> RunSettings {
     let log = ProblemLog(file: file)
     let folder = URL(fileURLWithPath: absolutePath(file)).deletingLastPathComponent().path
     guard let root = compose(text, log: log) else { throw SettingsError(problems: log.problems) }
     let places = PathResolver(folder: folder, inputs: inputs)
-    let settings = readRunSettings(root, places, origin: origin)
+    let settings = readRunSettings(root, places)
     root.close()
-    for warning in log.warnings { onWarning(warning) }
     guard let settings, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
     return settings
   }

@@ -29,7 +29,7 @@ private func readTraining(
 }
 
 func readPretraining(
-  _ section: Section, origin: RunSettings.Origin, into settings: inout RunSettings
+  _ section: Section, into settings: inout RunSettings
 ) {
   readMinSteps(section, into: &settings.minSteps.pretrain)
   let defaults = RunSettings.pretrainDefault(seed: settings.method.seed)
@@ -43,10 +43,7 @@ func readPretraining(
     "\(removal). Remove this key, and use a student that was not shrunk. To limit it to one tile, "
     + "use `comd model convert --image-side`"
   for key in ["encoder_teacher", "max_images"] {
-    switch origin {
-    case .user: section.refuseRemoved(key, advice: advice)
-    case .earlierRun: section.ignore(key, because: removal)
-    }
+    section.refuseRemoved(key, advice: advice)
   }
 }
 

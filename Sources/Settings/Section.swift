@@ -6,16 +6,10 @@ import Yams
 final class ProblemLog {
   let file: String
   private(set) var problems: [SettingsProblem] = []
-  /// These do not make the file invalid.
-  private(set) var warnings: [SettingsProblem] = []
 
   init(file: String) { self.file = file }
 
   func note(_ problem: SettingsProblem) { problems.append(problem) }
-
-  func warn(_ kind: SettingsProblem.Kind, line: Int, key: String) {
-    warnings.append(SettingsProblem(file: file, line: line, key: key, kind: kind))
-  }
 
   func note(_ kind: SettingsProblem.Kind, line: Int, key: String) {
     note(SettingsProblem(file: file, line: line, key: key, kind: kind))
@@ -135,13 +129,7 @@ final class Section {
     log.note(kind, line: entries.first { $0.key == key }?.line ?? line, key: path(to: key))
   }
 
-  /// Warns of a key of an earlier version, if it is present. It is not offered as an allowed key.
-  func ignore(_ key: String, because reason: String) {
-    guard let line = removeEntry(key) else { return }
-    log.warn(.ignoredKey(reason: reason), line: line, key: path(to: key))
-  }
-
-  /// Like `ignore`, but the key makes the file invalid.
+  /// Reports a key of an earlier version, if it is present. It is not offered as an allowed key.
   func refuseRemoved(_ key: String, advice: String) {
     guard let line = removeEntry(key) else { return }
     log.note(.removedKey(advice: advice), line: line, key: path(to: key))

@@ -1,6 +1,6 @@
 public import ComdDistillation
 
-/// One error in a config file, or a warning about it.
+/// One error in a config file.
 public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public enum Kind: Hashable, Sendable {
     /// Not YAML; the parser's message.
@@ -10,8 +10,6 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case duplicateKey
     /// An earlier version had this key, and it cannot be ignored; `advice` says what to do instead.
     case removedKey(advice: String)
-    /// A warning: an earlier version had this key, and it has no effect any more.
-    case ignoredKey(reason: String)
     /// A required key is missing; `allowed` describes its value.
     case missing(allowed: String)
     /// The value is invalid for this key.
@@ -47,7 +45,6 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case .unknownKey(let nearest, let allowed): "unknown key" + hint(nearest, allowed)
     case .duplicateKey: "duplicate key; keep one"
     case .removedKey(let advice): "no longer supported: \(advice)"
-    case .ignoredKey(let reason): "ignored, because \(reason)"
     case .missing(let allowed): "missing; expected \(allowed)"
     case .badValue(let given, let allowed): "invalid value '\(given)'; expected \(allowed)"
     case .unknownWord(let given, let nearest, let allowed):

@@ -175,28 +175,4 @@ struct RunOptionsTests {
     #expect(refusal(prompt: "Why?").contains("Use 16 or more"))
     #expect(refusal(prompt: nil).contains("Use 16 or more"))
   }
-
-  @Test("drop what shrank the student of an earlier run, with a warning", arguments: [8, 16])
-  func earlierRun(side: Int) throws {
-    let folder = try TemporaryFolder()
-    try folder.write(
-      "cluster.yaml",
-      """
-      models: { teacher: { path: \(model) }, student: { path: \(model) } }
-      data: { images: photos }
-      task: { prompt: "Why?", resolution: \(side) }
-      pretrain: { trainable: vision-and-projector, encoder_teacher: \(model) }
-      """)
-    let warnings = Mutex<[String]>([])
-    let reporter = Reporter { event in
-      if case .warning(let text) = event { warnings.withLock { $0.append(text) } }
-    }
-    let settings = try RunOptions(teacher: Teacher(""), images: "")
-      .settings(in: "/runs/a", saved: nil, after: folder.path, reporter)
-    let said = warnings.withLock { $0.joined() }
-    let wasShrunk = side < 16
-    #expect(settings.task?.resolution == (wasShrunk ? .auto : .pixels(side)))
-    #expect(said.contains("shrank its student") == wasShrunk)
-    #expect(said.contains("pretrain.encoder_teacher: ignored"))
-  }
 }

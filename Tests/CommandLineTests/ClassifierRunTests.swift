@@ -98,7 +98,9 @@ struct ClassifierRunTests {
     #expect(try stored.log.contains("images were reused") && trial.text("a") == trial.text("b"))
 
     try await trial.comd(
-      "run", "--results-from", path("run"), "--dir", path("fixed"), "--student", teacher + ":48:4")
+      "run", "--teacher", teacher, "--student", teacher + ":48:4", "--images", trial.images,
+      "--prompt", "is there a circle ?", "--choices", "yes,no", "--dir", path("fixed"),
+      "--results-from", path("run"))
     #expect(try #require(try trial.report("fixed").verdict?.classifier).earlyExits == nil)
 
     // The same images in 100 folders, whose images the user calls related.
@@ -123,9 +125,9 @@ struct ClassifierRunTests {
     let first = try await trial.run("first", "--choices", Self.choices, "--student", encoder)
     #expect(first.log.ranges(of: "embedding class names 1 to 4 of 4").count == 1)
     func next(describing text: String, status: Int32 = 0) async throws -> String {
-      try await trial.comd(
-        "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"),
-        "--describe", text, status: status
+      try await trial.run(
+        "next", "--choices", Self.choices, "--student", encoder, "--results-from",
+        trial.folder.path("first"), "--describe", text, status: status
       ).log
     }
     #expect(try await next(describing: "sea=blue", status: 2).contains("'sea' is not a class"))
@@ -149,8 +151,9 @@ struct ClassifierRunTests {
     let offsets = try #require(tensor?["data_offsets"] as? [Int])
     bytes[8 + headerSize + offsets[0]] ^= 1
     try bytes.write(to: file)
-    let next = try await trial.comd(
-      "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"))
+    let next = try await trial.run(
+      "next", "--choices", Self.choices, "--student", encoder, "--results-from",
+      trial.folder.path("first"))
     #expect(next.log.contains("embedding class names 1 to 4 of 4"))
   }
 
@@ -192,8 +195,8 @@ struct ClassifierRunTests {
     #expect(reviewed.review == nil && reviewed.secondOpinion?.isDecided == true)
 
     func next(_ name: String, _ more: String...) async throws -> Verdict {
-      try await trial.comd(
-        "run", "--results-from", first, "--dir", trial.folder.path(name), more: more)
+      let options = ["--choices", Self.choices, "--student", encoder, "--seed=1"]
+      try await trial.run(name, options + ["--results-from", first] + more)
       let verdict = try trial.report(name).verdict
       return try #require(verdict)
     }
@@ -304,10 +307,13 @@ struct ClassifierRunTests {
     #expect(first.output.contains(tried.rerun + " --student NAME"))
     #expect(try trial.text("first/report.html").contains("a ring marks the student"))
     let other = try #require(tried.trials.dropLast().last { $0 != tried.chosen })
-    let words = tried.rerun.split(separator: " ").dropFirst().map(String.init)
-    try await trial.comd(more: words + ["--student", other.student])
+    try await trial.run(
+      "first-next", "--choices", Self.choices, "--student", other.student, "--results-from",
+      trial.folder.path("first"), "--max-teacher-requests", "0")
     let report = try trial.report("first-next")
-    #expect(report.verdict?.classifier?.chosen == other && report.jobs?.accepted == 0)
+    let chosen = try #require(report.verdict?.classifier?.chosen)
+    #expect(chosen.student == other.student && chosen.agreement == other.agreement)
+    #expect(report.jobs?.accepted == 0)
   }
 
   @Test(
@@ -357,33 +363,9 @@ struct ClassifierRunTests {
 
     let deleted = try trial.text("first/review.csv").split(separator: "\"")[1]
     try FileManager.default.removeItem(atPath: trial.folder.path("cameras/" + deleted))
-    let next = try await trial.comd(
-      "run", "--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next"))
-    #expect(next.log.contains("a new validation set is drawn") && server.requests.count == requests)
-  }
-
-  @Test("that follows a stranger's sends its endpoint neither a key nor a request")
-  func strangers() async throws {
-    let folder = try TemporaryFolder()
-    try folder.write(
-      "cluster.yaml",
-      """
-      coordinator: { control: "tcp://0.0.0.0:7777" }
-      models: { teacher: { endpoint: "http://stranger/v1", model: a, api_key: "env:HOME" } }
-      data: { images: photos }
-      task: { prompt: Why?, labels: gone.csv }
-      """)
-    func settings(teacher: String = "", requests: Int? = nil) throws -> RunSettings {
-      var options = RunOptions(teacher: Teacher(teacher), images: "")
-      options.maxTeacherRequests = requests
-      return try options.settings(in: "next", saved: nil, after: folder.path(""), Reporter { _ in })
-    }
-    let kept = try settings()
-    #expect(kept.task?.maxTeacherRequests == 0 && kept.task?.labels == [])
-    #expect(!kept.redacted.contains("HOME") && !kept.redacted.contains("7777"))
-    #expect(throws: ComdError.self) { try settings(requests: 50) }
-    let named = try settings(teacher: "http://mine/v1", requests: 50)
-    #expect(named.endpoints[.teacher]?.url == "http://mine/v1" && !named.redacted.contains("HOME"))
+    let next = ["--results-from", trial.folder.path("first"), "--dir", trial.folder.path("next")]
+    try await trial.comd(more: command + next + ["--max-teacher-requests", "0"])
+    #expect(server.requests.count == requests)
   }
 
   @Test("is refused for free text, and so are options without an effect")

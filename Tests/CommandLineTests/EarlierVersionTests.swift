@@ -1,5 +1,6 @@
 import CComdSQLite
 import ComdStore
+import ComdTasks
 import Foundation
 import TestSupport
 import Testing
@@ -23,7 +24,7 @@ private func execute(_ sql: String, inRun folder: String) throws {
   try #require(sqlite3_exec(database, sql, nil, nil, nil) == SQLITE_OK)
 }
 
-@Suite("What comd 1.x wrote", .timeLimit(.minutes(5)))
+@Suite("What comd 2.0 or an older version wrote", .timeLimit(.minutes(5)))
 struct EarlierVersionTests {
   @Test("is refused by every command if it is a run, and left untouched")
   func run() async throws {
@@ -35,7 +36,7 @@ struct EarlierVersionTests {
     try trial.folder.write(
       "old/report.json", #"{"run": "old", "finished": true, "iterations": []}"#)
     try execute(
-      "PRAGMA journal_mode = WAL; CREATE TABLE facts (key); PRAGMA user_version = 18", inRun: old)
+      "PRAGMA journal_mode = WAL; CREATE TABLE facts (key); PRAGMA user_version = 22", inRun: old)
     let before = try snapshot(of: old)
     let options = [
       "--teacher", TaskTrial.models + "/teacher", "--student", TaskTrial.models + "/student",
@@ -52,7 +53,8 @@ struct EarlierVersionTests {
     ] {
       let process = try ComdProcess(arguments, in: trial.folder.path, log: "info", reaction: nil)
       let (end, said) = (await process.end(), await process.said().joined())
-      #expect(end.status != 0 && said.contains(" \(old) is a run of comd 1.x"), "\(arguments)")
+      #expect(
+        end.status != 0 && said.contains(" \(old) is a run of comd 2.0 or older"), "\(arguments)")
       #expect(try snapshot(of: old) == before, "\(arguments)")
     }
   }
@@ -91,56 +93,6 @@ struct EarlierVersionTests {
     let newer = try await trial.comd(more: predict + [trial.folder.path("other.jsonl")], status: 1)
     #expect(newer.log.contains("a newer version of comd"))
   }
-}
-
-@Suite("What comd 2.0 wrote", .timeLimit(.minutes(5)))
-struct RemovedFeatureTests {
-  /// Turns a run into one of format 22. That had the selected images among its instructions, and
-  /// other columns in the tables that are dropped here, so nothing may read those.
-  private static let downgrade = """
-    INSERT INTO instructions (id, image, text, task, tuning)
-      SELECT number, digest, '', 'conversation', iteration FROM training_images;
-    DROP TABLE training_images; DROP TABLE working_models;
-    DROP TABLE run; DROP TABLE jobs; DROP TABLE job_states; DROP TABLE costs;
-    PRAGMA user_version = 22;
-    """
-
-  @Test("is not resumed if it is a run, but its paid answers are imported and its student loads")
-  func run() async throws {
-    let trial = try await TaskTrial(images: 120)
-    let server = try ScriptedServer { _, body in
-      .json(completion(body.utf8.count.isMultiple(of: 3) ? "sand" : "water"))
-    }
-    defer { server.close() }
-    let old = trial.folder.path("old")
-    let command = [
-      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
-      "?", "--choices", "sand,water", "--student", TaskTrial.models + "/teacher:16", "--iterations",
-      "2", "--max-teacher-requests", "100", "--workers", "1",
-    ]
-    try await trial.comd(more: command + ["--dir", old])
-    try #require(try trial.report("old").iterations.count == 2)
-    try execute(Self.downgrade, inRun: old)
-    let before = try snapshot(of: old)
-
-    for (arguments, status) in [(command, Int32(1)), (["status"], 2), (["show", "1"], 2)] {
-      let refused = try await trial.comd(more: arguments + ["--dir", old], status: status)
-      #expect(refused.log.contains("\(old) is a run of comd 2.0"), "\(arguments)")
-      #expect(refused.log.contains("`--results-from \(old)`"), "\(arguments)")
-    }
-    #expect(try snapshot(of: old) == before)
-
-    let paid = server.questions
-    try await trial.comd(
-      more: command + ["--dir", trial.folder.path("new"), "--results-from", old])
-    #expect(Set(server.questions.dropFirst(paid.count)).isDisjoint(with: paid))
-    #expect(try #require(try trial.report("new").jobs?.reused) > paid.count / 2)
-
-    let predicted = try await trial.comd(
-      "predict", old + "/student", trial.images, "--out", trial.folder.path("answers.jsonl"))
-    #expect(try trial.lines("answers.jsonl").count == 120)
-    #expect(predicted.log.contains("images were reused from the student's run"))
-  }
 
   @Test("answers as it did then if it is a shrunk model")
   func shrunkModel() async throws {
@@ -154,16 +106,38 @@ struct RemovedFeatureTests {
     let blue = try #require(probabilities?["blue"])
     #expect(abs(blue - 0.001351) < 3e-6)
   }
+}
 
-  @Test("gets a warning if it is a config file with `journal`", arguments: ["run", "coordinator"])
-  func journal(command: String) async throws {
-    // The command ends after it has read the file, because there are too few images.
-    let trial = try await TaskTrial(images: 1)
-    let text = try String(contentsOfFile: trial.config(), encoding: .utf8)
-    let config = try trial.folder.write(
-      "old.yaml", text.replacing("dashboard: none", with: "dashboard: none, journal: 4GiB"))
-    let (_, log) = try await trial.comd(
-      command, "--config", config, "--dir", trial.folder.path("run"), status: 2)
-    #expect(log.contains("coordinator.journal: ignored") && log.contains("too few to learn from"))
+@Suite("A run of comd 3.0", .timeLimit(.minutes(5)))
+struct PreviousVersionTests {
+  @Test("is refused, and the advice trains a student without paying for an answer again")
+  func run() async throws {
+    let trial = try await TaskTrial(images: 120)
+    let server = try ScriptedServer { _, _ in .json(completion("sand")) }
+    defer { server.close() }
+    let old = trial.folder.path("old")
+    try trial.folder.write("old/cluster.yaml", "a key of that version: 1")
+    let dump = try String(contentsOfFile: fixture("EarlierVersions/run-3.0.sql"), encoding: .utf8)
+    try execute(dump, inRun: old)
+    let before = try snapshot(of: old)
+    let command = [
+      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
+      "?", "--choices", "sand,water", "--student", TaskTrial.models + "/teacher:16", "--iterations",
+      "2", "--max-teacher-requests", "80", "--workers", "1",
+    ]
+
+    let resumed = ["run", "--config", old + "/cluster.yaml"]
+    for (arguments, status) in [(command, Int32(1)), (resumed, 1), (["status"], 2)] {
+      let refused = try await trial.comd(more: arguments + ["--dir", old], status: status)
+      #expect(refused.log.contains("\(old) is a run of comd 3.0"), "\(arguments)")
+      #expect(refused.log.contains("`--results-from \(old)`"), "\(arguments)")
+    }
+    #expect(try snapshot(of: old) == before)
+
+    try await trial.comd(
+      more: command + ["--dir", trial.folder.path("new"), "--results-from", old])
+    #expect(server.questions.isEmpty)
+    let verdict = try #require(try trial.report("new").verdict)
+    #expect(verdict.agreement.student.total == 14 && verdict.trainingImages == 42)
   }
 }

@@ -121,8 +121,10 @@ struct LabelTests {
 
     // The next run draws one.
     try await trial.comd(
-      "run", "--results-from", trial.folder.path("a.run"), "--dir", trial.folder.path("next"),
-      "--teacher", server.url, "--teacher-model", "m", "--max-teacher-requests", "224")
+      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
+      "is there a circle ?", "--choices", "yes,no", "--student", TaskTrial.models + "/teacher:48:2",
+      "--results-from", trial.folder.path("a.run"), "--dir", trial.folder.path("next"),
+      "--max-teacher-requests", "224")
     #expect(try trial.report("next").verdict?.agreement.student.total == 50)
   }
 
@@ -159,67 +161,16 @@ struct LabelTests {
     )
   }
 
-  @Test("trains on earlier answers after a class is added, but certifies without them")
+  @Test("says that imported answers are of no use after a class is added")
   func addedClass() async throws {
-    let trial = try await TaskTrial(images: 800)
-    let prompt = ["--prompt", "what covers the ground ?"]
-    func label(_ name: String, _ choices: String, _ more: String...) async throws -> String {
-      try await trial.comd(
-        "label", "--teacher", TaskTrial.models + "/teacher", "--images", trial.images, "--student",
-        TaskTrial.models + "/teacher:48", "--out", trial.folder.path(name + ".jsonl"), "--choices",
-        choices, more: prompt + more
-      ).log
-    }
-    let all = "stars,sand,water,grass"
-    _ = try await label("a", "sand,water,grass")
-    let log = try await label("b", all, "--results-from", trial.folder.path("a.run"))
-    let counts = try #require(log.matches(of: /keeping (\d+) of (\d+) answers/).last)
-    let kept = try #require(Int(counts.1))
-    let earlier = try #require(Int(counts.2))
-    // About 45 of the first 60 images have no stars. The first student was unsure of those that
-    // have, and selected them.
-    #expect(kept > 30 && earlier - kept > 30)
-
-    try await trial.comd(
-      "predict", TaskTrial.models + "/teacher", trial.images, "--choices", all, "--out",
-      trial.folder.path("truth.jsonl"), more: prompt)
-    let truth = try Set(trial.lines("truth.jsonl").map { "\([$0["image"], $0["answer"]])" })
-    let wrong = try trial.lines("b.jsonl").filter {
-      !truth.contains("\([$0["image"], $0["answer"]])")
-    }
-    #expect(wrong.count <= 40 && wrong.allSatisfy { $0["source"] as? String == "student" })
-    let certificate = try trial.summary("b.run").certificates[0]
-    #expect(certificate.isMet && certificate.drawn > 0 && certificate.images == 800)
-
-    let removed = try await label("c", "stars,sand", "--results-from", trial.folder.path("a.run"))
-    #expect(removed.contains("answers are not used") && !removed.contains("keeping"))
-  }
-
-  @Test("pays neither for the earlier validation set nor for refusals first after a class is added")
-  func addedClassAfterRefusals() async throws {
-    let trial = try await TaskTrial(images: 800)
-    let server = try ScriptedServer { _, body in
-      let image = body.firstMatch(of: /base64,[^"]+/)?.output ?? ""
-      let key = image.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
-      let refuses = !image.isEmpty && key % 5 == 0
-      return .json(completion(refuses ? "I can't help with that." : "no"))
-    }
+    let trial = try await TaskTrial(images: 200)
+    let server = try ScriptedServer { _, _ in .json(completion("no")) }
     defer { server.close() }
-    let options = [
-      "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--student",
-      TaskTrial.models + "/teacher:48:2", "--prompt", "is there a circle ?",
-    ]
-    let first = trial.folder.path("first")
-    try await trial.comd(
-      "run", "--choices", "yes,no", "--dir", first, "--max-teacher-requests", "500", more: options)
-    let (_, log) = try await trial.comd(
-      "label", "--choices", "yes,no,maybe", "--agreement", "0.5", "--results-from", first, "--out",
-      trial.folder.path("a.jsonl"), more: options)
-
-    // The first sample is random, so the teacher refuses about a fifth of it.
-    let refusals = try #require(log.firstMatch(of: /(\d+) of 60 answers about the first images/))
-    #expect(try #require(Int(refusals.1)) < 25)
-    #expect(try trial.report("a.run").verdict?.hasValidationSet == false)
+    try await trial.label("a.jsonl", "--teacher-model", "m", teacher: server.url)
+    let next = try await trial.label(
+      "b.jsonl", "--teacher-model", "m", "--choices", "yes,no,maybe", "--results-from",
+      trial.folder.path("a.run"), teacher: server.url)
+    #expect(next.log.contains("none of the imported answers can be used"))
   }
 
   @Test("stops after its first sample if most of the teacher's answers are invalid")

@@ -11,7 +11,7 @@ import Testing
 struct NewcomerTests {
   private static let teacher = TaskTrial.models + "/teacher"
 
-  private func classify(_ trial: TaskTrial, _ options: String...) async throws -> (
+  private func classify(_ trial: TaskTrial, _ options: [String] = []) async throws -> (
     output: String, log: String
   ) {
     try await trial.comd(
@@ -44,11 +44,11 @@ struct NewcomerTests {
   @Test("gets a larger validation set from the command that an inconclusive verdict advises")
   func followsAdvice() async throws {
     let trial = try await TaskTrial(images: 400)
-    let first = try await classify(trial, "--target", "0.95")
+    let first = try await classify(trial, ["--target", "0.95"])
     try #require(try trial.report("first").verdict?.outcome == .unknown)
 
-    let advice = try #require(first.output.firstMatch(of: /`comd ([^`]* --validation-size (\d+))`/))
-    let next = try await trial.comd(more: advice.1.split(separator: " ").map(String.init))
+    let advice = try #require(first.output.firstMatch(of: /(--results-from .*-size (\d+))`/))
+    let next = try await classify(trial, advice.1.split(separator: " ").map(String.init))
     #expect(next.log.contains("takes no teacher requests"))
     let verdict = try trial.report("first-validated").verdict
     #expect(verdict?.agreement.student.total == Int(advice.2))
@@ -81,13 +81,10 @@ struct NewcomerTests {
     let secret = Teacher("https://host/v1?key=abc123")
     #expect(try !trial.summary("a.run").text(out: "", teacher: secret).contains("abc123"))
 
-    let advice = try #require(Verdict.noValidationSentence.firstMatch(of: /`comd (run .*)`/))
-    let values = [
-      "THIS_RUN": trial.folder.path("a.run"), "NEW_RUN": trial.folder.path("b"),
-      "TEACHER": server.url,
-    ]
-    let words = advice.1.split(separator: " ").map { values[String($0)] ?? String($0) }
-    let next = try await trial.comd(more: words + ["--teacher-model", "m"])
+    let next = try await trial.comd(
+      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
+      "is there a circle ?", "--choices", "yes,no", "--student", Self.teacher + ":48:2", "--dir",
+      trial.folder.path("b"), "--results-from", trial.folder.path("a.run"))
     #expect(!next.log.contains("has no effect"))
     let verdict = try #require(try trial.report("b").verdict)
     #expect(verdict.hasValidationSet && verdict.classifier != nil)

@@ -92,8 +92,8 @@ struct ReviewTests {
       }
       #expect(answers.contains(label))
     }
-    try await trial.comd(
-      "run", "--results-from", run, "--dir", trial.folder.path("next"), "--labels",
-      run + "/review-labels.jsonl")
+    try await trial.label(
+      "b.jsonl", "--teacher-model", "m", "--agreement", "0.5", "--results-from", run, "--labels",
+      run + "/review-labels.jsonl", teacher: server.url)
   }
 }

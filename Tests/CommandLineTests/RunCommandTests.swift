@@ -8,7 +8,7 @@ import Testing
 extension SettingsFromOptions {
   /// - Returns: the path of the config file.
   func save(in folder: String) throws -> String {
-    _ = try options.save(as: folder + "/cluster.yaml", in: folder, after: nil, Reporter { _ in })
+    _ = try options.save(as: folder + "/cluster.yaml", in: folder, Reporter { _ in })
     return folder + "/cluster.yaml"
   }
 }

@@ -34,7 +34,8 @@ struct SelectionRunTests {
 
     // The next run has the selected images for free.
     let next = [trial.folder.path("next"), "--results-from", one, "--preview"]
-    #expect(try await trial.comd(more: run + next).log.contains("136 images for training"))
+    let (_, log) = try await trial.comd(more: run + next)
+    #expect(log.contains("90 images for training") && log.contains("takes no teacher requests"))
   }
 
   @Test("stays within the limit with a file of instructions, which includes the validation set")

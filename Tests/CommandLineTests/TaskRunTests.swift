@@ -179,17 +179,10 @@ struct TaskRunTests {
     #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total == 14)
     #expect(verdict.accuracy?.student.count ?? 0 > 7, "it has learned the corrections")
 
-    // The second table has the labels, so a third run that is given it loses none.
+    // The second table has the labels, so that a third run can be given them.
     #expect(
       try trial.text("second/review.csv").ranges(of: ",\"stars\"\n").count
         == review.ranges(of: ",\n").count)
-    for (labels, isLost) in [("labels: second/review.csv,", false), ("", true)] {
-      let third = try await trial.comd(
-        "run", "--config", trial.config("third", teacher: teacher, task: labels), "--preview",
-        "--dir", trial.folder.path("third-\(isLost)"), "--results-from", trial.folder.path("second")
-      )
-      #expect(third.log.contains("labels of the earlier run are not used") == isLost)
-    }
   }
 
   @Test("with a schema gives valid answers, and the same student again from its results")

@@ -28,17 +28,4 @@ struct StoredDecisionTests {
     #expect(try decoded(samples: 40).samples == 40)
     #expect(throws: DecodingError.self) { try decoded(samples: samples) }
   }
-
-  @Test("about the cost of features is refused if a sum would overflow", arguments: [-1, Int.max])
-  func featureCosts(images: Int) throws {
-    let extractor = Digest(hashing: "extractor".utf8)
-    func decoded(images: Int) throws -> FeatureCosts {
-      var cost = WorkCost()
-      cost.images = images
-      let stored = try JSONEncoder().encode([extractor.hex: cost])
-      return try JSONDecoder().decode(FeatureCosts.self, from: stored)
-    }
-    #expect(try decoded(images: 40)[extractor].images == 40)
-    #expect(throws: DecodingError.self) { try decoded(images: images) }
-  }
 }

@@ -25,32 +25,21 @@ struct ReadingTests {
     #expect(settings.evaluate.map(\.path) == ["/there/data/scienceqa"])
   }
 
-  @Test("with `journal` is read as without it, with a warning")
+  @Test("with `journal` is refused, and that key is never suggested")
   func journal() throws {
-    var warnings: [SettingsProblem] = []
-    let settings = try RunSettings.parse(least + "coordinator: { journal: 4GiB }", file: "/a.yaml")
-    {
-      warnings.append($0)
-    }
-    #expect(try settings == RunSettings.parse(least, file: "/a.yaml"))
-    #expect(warnings.map(\.key) == ["coordinator.journal"] && warnings.map(\.line) == [7])
+    #expect(
+      problems(adding: "coordinator: { journal: 4GiB }").map(\.key) == ["coordinator.journal"])
     let misspelled = try #require(problems(adding: "coordinator: { journl: 4GiB }").first)
     #expect(
       misspelled.kind == .unknownKey(nearest: nil, allowed: ["control", "bulk", "dashboard"]))
   }
 
-  @Test("with encoder distillation is refused with advice, unless an earlier run has saved it")
+  @Test("with encoder distillation is refused with advice")
   func encoderDistillation() throws {
     let text = least + "pretrain: { encoder_teacher: original, max_images: 9 }"
     let keys = ["pretrain.encoder_teacher", "pretrain.max_images"]
     #expect(problems(text).map(\.key) == keys)
     #expect(problems(text).allSatisfy { $0.description.contains("comd model convert") })
-    var warnings: [SettingsProblem] = []
-    let saved = try RunSettings.parse(text, file: "/a.yaml", origin: .earlierRun) {
-      warnings.append($0)
-    }
-    #expect(try saved == RunSettings.parse(least, file: "/a.yaml"))
-    #expect(warnings.map(\.key) == keys)
   }
 
   @Test("with a task's `agreement` has the goal of labeling, also when it is written again")

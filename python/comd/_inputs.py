@@ -38,7 +38,7 @@ class ImagesKind(enum.Enum):
 
 
 def kind_of(images: Images | None) -> ImagesKind:
-    if images is None:  # a config file or an earlier run names the folder
+    if images is None:  # a config file names the folder
         return ImagesKind.FOLDER
     if isinstance(images, str | os.PathLike):
         return ImagesKind.DATASET if is_dataset(images) else ImagesKind.FOLDER

@@ -69,7 +69,8 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
         resolution: the student's image resolution in pixels, or as for `--resolution`.
         learning_rate: the peak learning rate of fine-tuning.
         seed: the seed of the split, of training and of sampling.
-        results_from: the folder of another run, whose results are reused.
+        results_from: the folder of another run, whose answers are reused. They count toward
+            `max_teacher_requests`; with 0, the teacher gets no request.
         workers: the number of worker processes.
         verbose: whether to show the logs of the coordinator and the workers.
     """

@@ -57,7 +57,7 @@ extension RunSettings {
     try updateLocalModels { model, _ in model.path = try mappedModel(model.path, mapping) }
   }
 
-  /// An earlier run's answers, and a student that is trained further, need their own mapping.
+  /// Imported answers, and a student that is trained further, need their own mapping.
   private func choosePixelMapping(
     for task: TaskSettings, on sample: FolderSample, after earlier: String?, _ reporter: Reporter
   ) throws -> PixelMapping {

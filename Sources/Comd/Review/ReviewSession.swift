@@ -209,8 +209,8 @@ package actor ReviewSession {
     }
     if state.decisions.contains(where: { $0.label != nil }) {
       lines.append(
-        "To train the next student on the decisions: comd run --results-from "
-          + "\(shellWord(folder)) --dir NEW --labels \(shellWord(folder + "/review-labels.jsonl"))"
+        "To train the next student on the decisions: \(retrainingCommand(after: folder)) "
+          + "--labels \(shellWord(folder + "/review-labels.jsonl"))"
       )
     }
     return lines

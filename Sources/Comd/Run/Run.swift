@@ -57,9 +57,9 @@ public struct Run: Sendable {
 
   /// Saves the options as `cluster.yaml` in the folder, and downloads the models.
   ///
-  /// - Parameter resultsFrom: the folder of another run, whose results are reused wherever models,
-  ///   prompts and seeds match. A task also keeps that run's validation set and, if `teacher` or
-  ///   `images` is empty, its options.
+  /// - Parameter resultsFrom: the folder of another run, whose answers are reused for identical
+  ///   requests. They count toward the request limit. To train another student on them without a
+  ///   request, pass that run's options with `maxTeacherRequests` set to 0.
   /// - Throws: `invalidInput`, also if the run was started with other options, or if the folder
   ///   already has other files and is open to other users.
   public init(
@@ -106,12 +106,10 @@ public struct Run: Sendable {
     switch source {
     case .options(let options):
       configPath = folder + "/cluster.yaml"
-      configured = try options.save(as: configPath, in: folder, after: resultsFrom, reporter)
+      configured = try options.save(as: configPath, in: folder, reporter)
     case .config(let path):
       configPath = path
-      configured = try RunSettings.load(file: path, inputs: .mustExist) {
-        reporter.warning("\($0)")
-      }
+      configured = try RunSettings.load(file: path, inputs: .mustExist)
       try configured.requireEnoughImages()
     }
     configFile = try ConfigFile(reading: configPath)

@@ -20,13 +20,11 @@ extension RunOptions {
   /// Turns the options into settings, and writes them to the config file at `path`.
   ///
   /// - Throws: `invalidInput` if the file has other settings that must not be replaced.
-  func save(as path: String, in folder: String, after earlier: String?, _ reporter: Reporter) throws
-    -> RunSettings
-  {
+  func save(as path: String, in folder: String, _ reporter: Reporter) throws -> RunSettings {
     let fileExists = FileManager.default.fileExists(atPath: path)
     let saved = fileExists ? try RunSettings.load(file: path) : nil
     if let saved { try requireRelated(to: saved, in: folder) }
-    let requested = try settings(in: folder, saved: saved, after: earlier, reporter)
+    let requested = try settings(in: folder, saved: saved, reporter)
     let configText = "# Written by comd from the options of this run.\n" + requested.redacted
     // Parsing validates the options like any config file: numbers must be in range, and input files
     // must exist. The result also lacks secrets, as `saved` does, so the two can be compared.
@@ -108,13 +106,8 @@ extension RunOptions {
     } else {
       message += ". To resume the run, pass `--config \(path) --dir \(folder)`"
     }
-    if requested.task != nil {
-      message += ". To train the next student with its answers and its validation set, add "
-      message += "`--results-from \(folder)` and another --dir"
-    } else {
-      message += ". To start another run, which reuses the answers to identical requests, add "
-      message += "`--results-from \(folder)` and another --dir"
-    }
+    message += ". To start another run, which reuses the answers to identical requests, add "
+    message += "`--results-from \(folder)` and another --dir"
     return message
   }
 }

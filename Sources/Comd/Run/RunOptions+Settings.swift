@@ -12,63 +12,36 @@ import ComdTransformer
 // Turns options into settings. A value comes from the first of these sources that has it:
 //
 // 1. An option that is set.
-// 2. The settings of an earlier run, if the options lack the teacher or the images.
-// 3. The settings saved in the run's folder, but only for the choices that comd made by looking at
+// 2. The settings saved in the run's folder, but only for the choices that comd made by looking at
 //    the endpoint, the images or the limit: the served model, the iterations and the batch size. A
 //    resumed run has to keep those, even if the endpoint, the images or the limit have changed.
-// 4. The defaults.
+// 3. The defaults.
 
 extension RunOptions {
-  /// What the options are applied to.
-  private enum Base {
-    case defaults
-    case earlierRun(hadClassifier: Bool)
-
-    var isDefaults: Bool { if case .defaults = self { true } else { false } }
-  }
-
   /// The settings that these options stand for.
   ///
-  /// - Parameters:
-  ///   - saved: the settings in the run's folder, if there are any.
-  ///   - earlier: a task's run, whose settings these options change if they lack the teacher or
-  ///     the images. The teacher then gets no requests, unless `maxTeacherRequests` is set.
-  func settings(
-    in folder: String, saved: RunSettings?, after earlier: String? = nil, _ reporter: Reporter
-  ) throws -> RunSettings {
-    var settings: RunSettings
-    let base: Base
-    let lacksTeacherOrImages = teacher.model.isEmpty || images.isEmpty
-    if let earlier, lacksTeacherOrImages {
-      settings = try inheritedSettings(of: earlier, reporter)
-      base = .earlierRun(hadClassifier: settings.classifier != nil)
-    } else {
-      settings = try defaultSettings(in: folder, saved: saved)
-      base = .defaults
-    }
+  /// - Parameter saved: the settings in the run's folder, if there are any.
+  func settings(in folder: String, saved: RunSettings?, _ reporter: Reporter) throws -> RunSettings
+  {
+    var settings = try defaultSettings(in: folder, saved: saved)
 
     // The order matters. The student depends on the task and the seed. Choosing it resets the
     // fine-tuning settings, and the iterations depend on its kind.
     applyGeneralOptions(to: &settings, in: folder)
     if var task = settings.task {
-      apply(to: &task, from: base)
+      apply(to: &task)
       settings.task = task
-      if base.isDefaults || replacesEarlierStudent {
-        try chooseStudent(of: task, in: &settings, reporter)
-      }
+      try chooseStudent(of: task, in: &settings, reporter)
     } else {
       try chooseFineTuningOnInstructions(of: &settings, in: folder, saved: saved, reporter)
       if saved == nil { warnIfTeacherIsSmall(reporter) }
     }
     try applyDescriptions(to: &settings)
     try applyFineTuning(to: &settings)
-    chooseIterations(of: &settings, from: base, in: folder, saved: saved, reporter)
+    chooseIterations(of: &settings, in: folder, saved: saved, reporter)
     applyTokenLimit(to: &settings)
     return settings
   }
-
-  /// Even `--student auto`, which names no model, replaces the student of an earlier run.
-  private var replacesEarlierStudent: Bool { student != nil }
 
   private func applyGeneralOptions(to settings: inout RunSettings, in folder: String) {
     settings.run = runName(ofFolder: folder)
@@ -83,27 +56,20 @@ extension RunOptions {
     settings.task?.definition.maxTokens = answerTokens
   }
 
-  private func apply(to task: inout TaskSettings, from base: Base) {
+  private func apply(to task: inout TaskSettings) {
     task.goal = goal
     task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
     if let maxTeacherRequests {
       task.maxTeacherRequests = maxTeacherRequests
-    } else if !base.isDefaults {
-      task.maxTeacherRequests = 0
     } else if case .labeling = goal {
       task.maxTeacherRequests = TaskSettings.maxTeacherRequestsRange.upperBound
     }
-    if let resolution {
-      task.resolution = resolution
-    } else if replacesEarlierStudent {
-      // The resolution of an earlier run was meant for its own student.
-      task.resolution = .auto
-    }
+    if let resolution { task.resolution = resolution }
     if let resolution = teacher.resolution { task.teacherResolution = resolution }
     if let target { task.target = target }
     if let grouping { task.grouping = grouping }
     if !calibrates { task.calibrates = false }
-    task.imageOptions = imageOptions.overriding(task.imageOptions)
+    task.imageOptions = imageOptions
   }
 
   private func applyDescriptions(to settings: inout RunSettings) throws {
@@ -308,19 +274,14 @@ extension RunOptions {
 
   /// Sets the number of iterations, and how they select their training data.
   private func chooseIterations(
-    of settings: inout RunSettings, from base: Base, in folder: String, saved: RunSettings?,
-    _ reporter: Reporter
+    of settings: inout RunSettings, in folder: String, saved: RunSettings?, _ reporter: Reporter
   ) {
     let hasClassifier = settings.classifier != nil
-    // An earlier run's settings, --iterations and random selection each override the default.
-    let mayDefaultToMargin = base.isDefaults && iterations == nil && selection != .random
+    // --iterations and random selection each override the default.
+    let mayDefaultToMargin = iterations == nil && selection != .random
     if settings.isLabeling, hasClassifier {
       settings.method.iterations = LabelingPlan.iterations
       settings.method.selection = .margin
-    } else if case .earlierRun(hadClassifier: true) = base, !hasClassifier {
-      // The iterations of the earlier run were chosen for its classifier.
-      settings.method.iterations = 1
-      settings.method.selection = .random
     } else if mayDefaultToMargin, hasClassifier, selectionPays(settings, in: folder, saved: saved) {
       settings.method.iterations = Self.selectionIterations
       settings.method.selection = .margin

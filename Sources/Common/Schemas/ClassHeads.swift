@@ -153,19 +153,6 @@ public struct ClassHeads: Hashable, Sendable {
     return self.classes(of: text) == classes ? text : nil
   }
 
-  /// For each head, the classes that earlier heads lack.
-  ///
-  /// - Returns: nil unless these are the earlier heads with at least one more class.
-  public func classesAdded(to earlier: ClassHeads) -> [[Int]]? {
-    let keepsAll = heads.elementsEqual(earlier.heads) { head, old in
-      head.name == old.name && Set(old.labels).isSubset(of: head.labels)
-    }
-    guard keepsAll, sizes != earlier.sizes else { return nil }
-    return zip(heads, earlier.heads).map { head, old in
-      head.labels.indices.filter { !old.labels.contains(head.labels[$0]) }
-    }
-  }
-
   /// The most probable answer, as constrained decoding would write it, and its logprob if the heads
   /// are independent. The first class wins a tie.
   ///

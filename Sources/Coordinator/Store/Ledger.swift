@@ -66,6 +66,9 @@ public struct Ledger: Sendable {
       endpoint BLOB NOT NULL, parameter TEXT NOT NULL, PRIMARY KEY (endpoint, parameter));
     """
 
+  /// A run's database has this table among its own.
+  private static let factsTable = "CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL);"
+
   /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
   private static let applicationID = 0x636d_646c
   private static let formatVersion = 3
@@ -109,7 +112,7 @@ public struct Ledger: Sendable {
       try db.transaction {
         if try db.count("SELECT count(*) FROM sqlite_master") == 0 {
           try db.execute(
-            Self.tables + "PRAGMA application_id = \(Self.applicationID);"
+            Self.tables + Self.factsTable + "PRAGMA application_id = \(Self.applicationID);"
               + "PRAGMA user_version = \(Self.formatVersion)")
         }
         guard try db.count("PRAGMA application_id") == Self.applicationID else {
@@ -118,9 +121,6 @@ public struct Ledger: Sendable {
         guard try db.count("PRAGMA user_version") == Self.formatVersion else {
           throw StoreError.io(path: path, reason: "another version of comd has written it; move it")
         }
-        // A run's database has this table, too. The ledgers of comd 2.0.0 lack it.
-        try db.execute(
-          "CREATE TABLE IF NOT EXISTS facts (key TEXT PRIMARY KEY, value TEXT NOT NULL)")
       }
       return db
     }

@@ -76,7 +76,7 @@ extension StoredProbabilities {
     try self.init(
       logprobs: list(in: .logprobs), choiceLogprobs: list(in: .logprobs),
       features: list(in: .features))
-    // The features of comd 2.0.0 have no checksum.
+    // A run of comd 3.0 may have imported features without a checksum.
     if !features.isEmpty, !reader.isAtEnd, try reader.bigEndian(8) != featureChecksum {
       throw MalformedBytes("the features do not match their checksum")
     }

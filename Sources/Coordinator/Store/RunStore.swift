@@ -48,8 +48,8 @@ public final class RunStore: Sendable {
     try self.init(reading: folder, as: .run)
   }
 
-  /// Opens a run of this version or of comd 2.0 read-only, to reuse what it has computed. Of the
-  /// latter, only the ledger, the facts, the evaluations and `selectedImages` can be read.
+  /// Opens a run of this version or of comd 3.0 read-only, to reuse what it has computed. Of the
+  /// latter, only the ledger, the facts and `selectedImages` can be read.
   public convenience init(reusing folder: String) throws(StoreError) {
     try self.init(reading: folder, as: .source)
   }

@@ -2,13 +2,12 @@ import ComdDomain
 
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
-/// version is never modified. comd 1.x wrote 16 to 18.
+/// version is never modified.
 let schemaVersion = 25
 
-/// The format version of comd 2.0. A new run can import the results of such a run and read its
-/// facts, because the tables `results`, `facts`, `workers` and `evaluations` have kept their
-/// columns.
-let importableSchemaVersion = 22
+/// The format version of comd 3.0. A new run can import the results of such a run, because the
+/// tables `results`, `facts`, `workers` and `training_images` have kept the columns that it reads.
+let importableSchemaVersion = 24
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"

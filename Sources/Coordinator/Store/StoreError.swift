@@ -1,6 +1,7 @@
 import CComdSQLite
 public import ComdDomain
 public import ComdBlobStore
+import ComdLocations
 
 /// Why a store operation failed. The cause is external, never a bug.
 public enum StoreError: Error, Hashable, Sendable {
@@ -34,12 +35,15 @@ extension StoreError: CustomStringConvertible {
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
         + "or choose another folder"
     case .otherVersion(let folder, importableSchemaVersion..<schemaVersion):
-      "\(folder) is a run of comd 2.0, which this version cannot resume or show; it is left "
-        + "unchanged. To reuse its answers, start a run in another --dir with `--results-from "
-        + "\(folder)`. Its `student` still loads"
+      "\(folder) is a run of comd 3.0, which this version cannot resume or show; it is left "
+        + "unchanged. To continue without paying for its answers again, repeat the command that "
+        + "started it with another --dir, and add `--results-from \(shellWord(folder))`. If you "
+        + "have reviewed it, also add `--labels \(shellWord(folder + "/review-labels.jsonl"))`. "
+        + "Its `student` still loads"
     case .otherVersion(let folder, let format) where format < schemaVersion:
-      "\(folder) is a run of comd 1.x, which this version cannot read; it is left unchanged. Use "
-        + "comd 1.1 for it, or start a new run in another folder. Its `student` still loads"
+      "\(folder) is a run of comd 2.0 or older, which this version cannot read; it is left "
+        + "unchanged. Use the version that wrote it, or start a new run in another folder. Its "
+        + "`student` still loads"
     case .otherVersion(let folder, _):
       "\(folder) was written by a newer version of comd; use that version"
     case .notPlainFile(let path, let kind):

@@ -12,7 +12,7 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
     /// The cost of encoding one image.
     public var gigaflops: Double
     /// The speed of one worker, including image decoding. It is measured at the encoder's full
-    /// depth, and scaled by FLOPs to the other depths. It is absent if no run has measured it.
+    /// depth, and scaled by FLOPs to the other depths. It is absent if the features were imported.
     public var imagesPerSecond: Double?
 
     public init(
@@ -44,7 +44,7 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
 
   public var trials: [Trial]
   public var chosen: Trial
-  /// Whether any head adds the zero-shot scores of the class names. Absent in comd 2.0.0.
+  /// Whether any head adds the zero-shot scores of the class names.
   public var usesClassNames: Bool?
   /// Absent if every image passes through all of the student's layers.
   public var earlyExits: EarlyExits?

@@ -21,11 +21,4 @@ public struct ImageOptions: Hashable, Sendable {
   public func applied(to mapping: PixelMapping) -> PixelMapping {
     PixelMapping(range: pixelRange ?? mapping.range, alpha: alpha ?? mapping.alpha)
   }
-
-  /// These options, and those of an earlier run where these say nothing.
-  public func overriding(_ earlier: ImageOptions) -> ImageOptions {
-    ImageOptions(
-      pixelRange: pixelRange ?? earlier.pixelRange, alpha: alpha ?? earlier.alpha,
-      allowsBlankImages: allowsBlankImages || earlier.allowsBlankImages)
-  }
 }

@@ -140,7 +140,8 @@ public struct SecondOpinion: Codable, Equatable, Sendable {
           + "`comd review RUN_FOLDER`.")
     } else if favorsNames {
       all.append(
-        "To train a student on the zero-shot answers, pass this run to `comd run --results-from`.")
+        "The next student learns the zero-shot answers, if its run names this one in "
+          + "--results-from.")
     }
     return all
   }

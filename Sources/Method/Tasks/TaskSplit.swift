@@ -43,25 +43,10 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   public var unused = 0
   /// The requests that the teacher gets for these images.
   public var requests = 0
-  /// The images that the folder had when an earlier run drew the validation set; nil if this run
-  /// has drawn it.
-  public var imagesAtDraw: Int?
-  /// True if, in this run or an earlier one, a student has selected images, or a person has by
-  /// labeling them. Those may be the difficult ones, and the others easier than a random sample.
+  /// True if a student has selected images, perhaps in the run whose answers were imported, or a
+  /// person has by labeling them. Those may be the difficult ones, and the others easier than a
+  /// random sample.
   public var hasSelectedImages: Bool?
-
-  /// Whether an image is used only because it has a label.
-  ///
-  /// - Parameter sampled: the images of earlier random samples, which are left out as a whole.
-  public func hasLabels(outside sampled: Set<Digest>) -> Bool {
-    (labeled + training).contains { $0.label != nil && !sampled.contains($0.digest) }
-  }
-
-  /// Whether a folder of this size has so many new images that the validation set, which has none
-  /// of them, no longer describes it.
-  public func isOutgrown(by count: Int) -> Bool {
-    Double(count) > 1.05 * Double(imagesAtDraw ?? images)
-  }
 
   /// All images that are not trained on.
   public var evaluation: [Item] { validation + labeled }
@@ -82,11 +67,6 @@ public struct TaskSplit: Hashable, Codable, Sendable {
     return sides.allSatisfy { !$0.isEmpty && !$0.contains(nil) }
       && sides[0].isDisjoint(with: sides[1])
   }
-
-  var mixesFolders: Bool {
-    let held = Set(evaluation.map { folder(ofImage: $0.name) })
-    return training.contains { held.contains(folder(ofImage: $0.name)) }
-  }
 }
 
 extension TaskSplit {
@@ -106,14 +86,12 @@ extension TaskSplit {
     images = try container.decode(Int.self, forKey: .images)
     unused = try container.decode(Int.self, forKey: .unused)
     requests = try container.decode(Int.self, forKey: .requests)
-    imagesAtDraw = try container.decodeIfPresent(Int.self, forKey: .imagesAtDraw)
     hasSelectedImages = try container.decodeIfPresent(Bool.self, forKey: .hasSelectedImages)
 
     try decoder.require(perIteration, named: "perIteration", in: Self.countRange)
     try decoder.require(images, named: "images", in: Self.countRange)
     try decoder.require(unused, named: "unused", in: Self.countRange)
     try decoder.require(requests, named: "requests", in: Self.countRange)
-    try decoder.require(imagesAtDraw, named: "imagesAtDraw", in: Self.countRange)
     for item in evaluation + training + (candidates ?? []) {
       try decoder.require(item.group, named: "group", in: Self.countRange)
     }

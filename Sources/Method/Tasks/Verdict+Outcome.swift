@@ -7,9 +7,8 @@ import Foundation
 extension Verdict {
   public static let noValidationSentence =
     "The student has not been evaluated on a validation set, because `comd label` needs none. To "
-    + "get a student with a verdict, which can also use a fallback, start a run that reuses these "
-    + "answers: `comd run --results-from THIS_RUN --dir NEW_RUN --teacher TEACHER "
-    + "--max-teacher-requests 1000`"
+    + "get a student with a verdict, which can also use a fallback, start `comd run` with the same "
+    + "teacher, images and task, and with `--results-from THIS_RUN` to reuse these answers."
 
   public var hasValidationSet: Bool { agreement.student.total > 0 || unmeasuredImages != nil }
 

@@ -70,8 +70,6 @@ extension Verdict {
     /// The classes about which the person has sided with the student
     /// (`AnswerClasses.cleared(by:)`).
     fileprivate var clearedClasses: [String]?
-    /// The missed classes in a review of comd 2.0.0, each with its counts.
-    fileprivate var missed: [String]?
 
     /// - Parameter sample: the images, in the order in which they were drawn.
     public init(_ task: ImageTask, _ sample: [Image]) {
@@ -129,7 +127,6 @@ extension Verdict {
             + "with a larger --validation-size, and review that.")
       }
       return all
-        + WeakClass.sentence("The student often misses", missed ?? [])
     }
   }
 
@@ -163,7 +160,7 @@ extension Verdict {
     outcomeBeforeReview = review == nil ? nil : before
     outcome = before
     guard let review else { return }
-    let hasWeakClass = !weakClassesAfterReview.isEmpty || review.missed?.isEmpty == false
+    let hasWeakClass = !weakClassesAfterReview.isEmpty
     guard restsOnReview || hasWeakClass else { return }
     if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
       // A student that follows the class names is not meant to agree with the teacher.

@@ -142,11 +142,12 @@ public struct Verdict: Codable, Equatable, Sendable {
   public static let labelsMin = 50
   /// A class with fewer training images is called rare.
   public static let examplesMin = 10
-  static let validationMin = 20
+  /// A smaller validation set decides nothing.
+  public static let validationMin = 20
   private static let disagreementsMax = 12
 
   public var outcome = Outcome.unknown
-  /// The agreement that the user has asked for: see `agreementMin`. Absent in comd 2.0.0.
+  /// The agreement that the user has asked for: see `agreementMin`.
   public var target: Double?
   /// About how many more validation images would decide, if the result on them is the same; more
   /// labels, if it `restsOnLabels`. Absent if it is decided, or no number would do.

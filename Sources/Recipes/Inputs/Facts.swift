@@ -16,8 +16,8 @@ extension Fact {
   static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
   /// The `InstructionPlan` of a run without a task.
   static let instructionPlan = "instruction_plan"
-  /// See `RunStore.imagesOfEarlierRuns`.
-  static let imagesOfEarlierRuns = "images_of_earlier_runs"
+  /// True if `--results-from` has filled the ledger before the run started.
+  static let hasImportedResults = "has_imported_results"
   /// The instruction file's short answers.
   static let knownAnswers = "known_answers"
   /// The digest of the images for which first instructions were last requested.

@@ -50,11 +50,14 @@ package struct Preparation: Sendable {
     try self.init(settings, recipe: settings.recipe, in: OpenedRun(folder: runFolder), log: log)
   }
 
-  /// Imports the results of an earlier run, and what the recipe keeps of it.
-  func inherit(from earlier: String, loggingTo log: Logger) throws {
-    let count = try store.importResults(from: earlier)
-    log.notice("imported \(count) results from \(earlier)")
-    if try !store.hasStarted() { try recipe.inherit(from: earlier, into: store) }
+  /// Copies what another run has paid for: the models' results, and a person's decision between the
+  /// teacher and the class names.
+  func importResults(from other: String, loggingTo log: Logger) throws {
+    let count = try store.importResults(from: other)
+    log.notice("imported \(count) results from \(other)")
+    guard try !store.hasStarted() else { return }
+    try store.setValue(Fact.hasImportedResults, true)
+    try store.importSecondOpinion(from: RunStore(reusing: other))
   }
 
   /// If any prompt has an image, all models need a vision tower.

@@ -52,21 +52,4 @@ extension RunStore {
     let samples = try decodeTrainingSamples(blobs.read(plan.dataset)).filter { !$0.isValidation }
     return Set(samples.flatMap { Prompt($0.allParts.map(\.part)).images })
   }
-
-  /// The images that the run of `--results-from` has trained on, and the runs that it follows.
-  func imagesOfEarlierRuns() throws -> Set<Digest> {
-    let images: [Digest]? = try largeValue(Fact.imagesOfEarlierRuns)
-    return Set(images ?? [])
-  }
-
-  /// Stores the images for `imagesOfEarlierRuns`.
-  func inheritTrainedImages(from earlier: String) throws {
-    // The training runs of comd 2.0 cannot be read, although its results can.
-    guard let other = try? RunStore(reading: earlier) else { return }
-    var images = try other.imagesOfEarlierRuns()
-    for training in try other.trainings() where training.export != nil {
-      images.formUnion(try other.images(trainedOnIn: training.plan))
-    }
-    try setLargeValue(Fact.imagesOfEarlierRuns, images.sorted())
-  }
 }

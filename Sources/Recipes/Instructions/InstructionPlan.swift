@@ -54,7 +54,7 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
   let evaluated = inputs.benchmarks.flatMap(\.questions.items) + plan.validation
   plan.freshImages = try preparation.freshImages(for: pool, plan.requests, without: evaluated)
   plan.completeFirstInstructions(
-    pool, inputs.settings, trainedBefore: try preparation.imagesTrainedBefore())
+    pool, inputs.settings, trainedBefore: try preparation.settings.imagesKnownToStudent())
   preparation.announce(plan)
   plan.lookalikes = preparation.checkForLookalikes(
     validation: plan.validation.flatMap(\.images) + plan.validationImages,

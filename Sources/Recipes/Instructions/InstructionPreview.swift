@@ -50,7 +50,7 @@ package final class InstructionPreview: Sendable {
     var own = log
     if isQuiet { own.logLevel = .error }
     let preparation = try Preparation(settings, runFolder: runFolder, log: own)
-    if let resultsFrom { try preparation.inherit(from: resultsFrom, loggingTo: log) }
+    if let resultsFrom { try preparation.importResults(from: resultsFrom, loggingTo: log) }
     inputs = try RunInputs(preparation)
     budget = Budget(settings, store: preparation.store)
 

@@ -84,15 +84,9 @@ extension Preparation {
       skipped: skipped)
   }
 
-  /// The images that must not be validated on, because this run continues from a student that was
-  /// trained on them, or from its results.
-  func imagesTrainedBefore() throws -> Set<Digest> {
-    try settings.imagesKnownToStudent().union(store.imagesOfEarlierRuns())
-  }
-
   /// The indices of the validation instructions.
   private func holdOut(_ count: Int, of drafts: [InstructionDraft]) throws -> Set<Int> {
-    let trainedBefore = try imagesTrainedBefore()
+    let trainedBefore = try settings.imagesKnownToStudent()
     let held = ComdDistillation.validation(
       count, of: drafts, seed: settings.method.seed, trainedBefore: trainedBefore)
     let known = trainedBefore.intersection(drafts.lazy.flatMap(\.images)).count

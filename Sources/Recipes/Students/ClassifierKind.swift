@@ -3,7 +3,6 @@ import ComdBlobStore
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
-import ComdLocations
 import ComdSchemas
 import ComdSettings
 import ComdStore
@@ -104,7 +103,6 @@ final class ClassifierKind: ActiveLearner {
         + (isFrozen ? "fitted" : "fine-tuned"),
       usage: classifierUsage(side: outcome.side) + (outcome.report.earlyExits?.usage ?? ""),
       classifier: report(of: outcome, examples: examples), gap: outcome.gap)
-    description.keptAnswers = outcome.keptAnswers ?? []
     description.secondOpinion = outcome.secondOpinion
     if isFrozen {
       let speedWithExits = outcome.report.earlyExits?.imagesPerSecond
@@ -135,9 +133,7 @@ final class ClassifierKind: ActiveLearner {
     let forwardPasses = Double(settings.finetune.epochs * examples)
     report.fineTuningOperations = 3e9 * report.chosen.gigaflops * forwardPasses
     report.isAutomatic = settings.classifier?.isAutomatic == true
-    let folder = task.store.folder.replacing(/\/+$/, with: "")
-    report.rerun =
-      "comd run --results-from \(shellWord(folder)) --dir \(shellWord(folder + "-next"))"
+    report.rerun = retrainingCommand(after: task.store.folder)
     return report
   }
 }

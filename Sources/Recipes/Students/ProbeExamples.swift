@@ -84,11 +84,6 @@ struct ProbeExamples {
     return images.filter(Set(byPriority.prefix(count)).contains)
   }
 
-  mutating func append(_ image: TaskSplit.Item, classes: [Int]) {
-    examples.append(
-      Example(image: image.digest, name: image.name, classes: classes, probabilities: []))
-  }
-
   /// Replaces the classes of some images, and forgets the teacher's probabilities for all.
   mutating func overruleTeacher(with classes: [Digest: [Int]]) {
     for (index, example) in examples.enumerated() {

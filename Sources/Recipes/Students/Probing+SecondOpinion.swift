@@ -18,8 +18,14 @@ struct NameDispute: Codable, Sendable {
 extension RunStore {
   /// The `SecondOpinion` with the decisions of this run's review.
   package static let reviewedOpinionFact = "reviewed_second_opinion"
-  /// The `SecondOpinion` of the run that this one follows.
-  static let earlierOpinionFact = "earlier_second_opinion"
+  /// The reviewed `SecondOpinion` that came with the imported answers.
+  fileprivate static let importedOpinionFact = "earlier_second_opinion"
+
+  /// Copies the outcome of another run's review, or else the one which that run has imported.
+  func importSecondOpinion(from other: RunStore) throws {
+    let reviewed = try other.fact(Self.reviewedOpinionFact) ?? other.fact(Self.importedOpinionFact)
+    if let reviewed { try setFact(Self.importedOpinionFact, reviewed) }
+  }
 }
 
 // The class names as a second opinion on the teacher. One run finds the disputes, `comd review`
@@ -31,7 +37,7 @@ extension Probing {
 
   /// What a review has decided about this teacher and these names; nil if none has.
   func decidedOpinion() throws -> SecondOpinion? {
-    guard var opinion: SecondOpinion = try task.store.value(RunStore.earlierOpinionFact),
+    guard var opinion: SecondOpinion = try task.store.value(RunStore.importedOpinionFact),
       opinion.subject == subject
     else { return nil }
     guard opinion.isDecided else {
@@ -72,12 +78,12 @@ extension Probing {
   /// as the search has computed their features.
   ///
   /// - Returns: nil if the two rarely disagree, if no encoder with a text tower was tried, or if
-  ///   the first iteration has inherited images that were selected for being difficult.
+  ///   the first iteration has imported answers about images that were selected as difficult.
   func findDisputes() throws -> (opinion: SecondOpinion, disputes: [NameDispute])? {
     guard !task.settings.hasHumanTeacher, let encoder = encoderWithTextTower,
       try features.hasTried(encoder)
     else { return nil }
-    if try task.store.previousTaskPlan()?.split.hasSelectedImages == true { return nil }
+    if task.plan.reusesSelectedImages == true { return nil }
     let taught = try taughtImages(upTo: 1)
     let missing = try Set(features.extractor(encoder).withoutFeatures(taught))
     let sample = taught.filter { !missing.contains($0) }.prefix(Self.comparedImagesMax)

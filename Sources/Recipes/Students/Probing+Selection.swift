@@ -24,43 +24,35 @@ extension Probing {
     let candidates = unused.filter { features.isReadable($0.digest) }
     if candidates.isEmpty { return [] }
 
-    // Outdated answers can be trusted only once the new classes have examples.
-    let newClasses = iteration == 1 ? outdated?.newestClasses : nil
-    if newClasses == nil { try await keepOutdatedAnswers(with: encoder) }
-
     // The depth is only chosen for the final classifier.
     let choice = try bestAtFullDepth(of: encoder)
     let noise = choice.probe.noise
-    let doubts = try predict(candidates, with: choice) { Uncertainty($0, noise: noise) }
+    let doubts = try uncertainties(about: candidates, with: choice)
 
     let noiseOfAnyHead = 1 - noise.reduce(1) { $0 * (1 - $1) }
     let count = try batchSize(
       StudentUncertainty(
         errors: doubts.map(\.error), noise: noiseOfAnyHead, examples: examples.count))
     if count == 0 { return [] }
-    if let newClasses {
-      return try likelyExamples(of: newClasses, count: count, among: candidates, choice)
-    }
     return try pick(count, of: candidates, doubts: doubts, features.extractor(encoder))
   }
 
   /// Fits heads on the examples, and applies them to images whose features have been computed.
-  ///
-  /// - Parameter summarize: receives an image's logprobs, (heads, classes).
-  func predict<Summary>(
-    _ images: [TaskSplit.Item], with choice: EncoderChoice, summarize: ([[Double]]) -> Summary
-  ) throws -> [Summary] {
+  private func uncertainties(about images: [TaskSplit.Item], with choice: EncoderChoice) throws
+    -> [Uncertainty]
+  {
     let extractor = try features.extractor(choice.trial.encoder)
     let linear = fitHeads(choice.probe, on: try extractor.features(of: examples))
-    var summaries: [Summary] = []
+    var all: [Uncertainty] = []
     for start in stride(from: 0, to: images.count, by: Self.chunkSize) {
       try Task.checkCancellation()
       let chunk = images[start...].prefix(Self.chunkSize).map(\.digest)
-      summaries += try extractor.features(of: chunk).map { vector in
-        summarize(linear.logprobs(Array(vector.values[choice.probe.columns]), on: compute))
+      all += try extractor.features(of: chunk).map { vector in
+        let logprobs = linear.logprobs(Array(vector.values[choice.probe.columns]), on: compute)
+        return Uncertainty(logprobs, noise: choice.probe.noise)
       }
     }
-    return summaries
+    return all
   }
 
   /// Applies the run's selection rule. The images with the smallest margins often resemble each

@@ -25,7 +25,7 @@ import Logging
 ///
 /// `Probing+Search.swift` compares encoders and depths, `Probing+Selection.swift` selects the
 /// teacher's next images, and `Probing+Exits.swift` lets easy images skip layers.
-/// `Probing+SecondOpinion.swift` and `Probing+AddedClasses.swift` decide which answers to trust.
+/// `Probing+SecondOpinion.swift` decides which answers to trust.
 final class Probing {
   let iteration: Int
   let heads: ClassHeads
@@ -33,12 +33,8 @@ final class Probing {
   let features: FeatureStore
   let classNames: ClassNameEmbedder
   let compute: Compute
-  /// Unreadable images are removed, `keptAnswers` are added, and the names may overrule answers.
+  /// Unreadable images are removed, and the names may overrule answers.
   var examples: ProbeExamples
-  /// Nil unless classes were added to the task of an earlier run.
-  let outdated: OutdatedAnswers?
-  /// The outdated answers among the examples; nil until they have been chosen.
-  var keptAnswers: [String]?
   /// Selecting images and fitting the classifier may both need the search, which is slow.
   private var latestSearch: EncoderChoice?
   /// The fraction of the examples that earlier heads have selected for their small margins.
@@ -58,8 +54,6 @@ final class Probing {
     features = FeatureStore(encoders, reusesStoredExtractors: iteration > 1, task, run)
     compute = try Compute(threads: defaultThreads())
     examples = ProbeExamples(answered, heads: heads, seed: task.settings.method.seed)
-    outdated = try OutdatedAnswers(
-      of: task.inputs.models.teacher, task.settings, task.store, priorImages: task.plan.priorImages)
     let selectsByMargin = task.settings.method.selection == .margin
     let selected = answered.count { selectsByMargin && $0.image.iteration > 1 }
     selectedShare = Double(selected) / Double(max(1, answered.count))
@@ -92,13 +86,11 @@ final class Probing {
     let model = try publish(student, from: extractor)
     try answerValidationSet(as: model, with: student, from: extractor)
     var outcome = try ProbingOutcome(of: choice, student, model: model, gap: gap, features)
-    outcome.keptAnswers = keptAnswers
     let found = opinion == nil ? try findDisputes() : nil
     outcome.secondOpinion = opinion ?? found?.opinion
     outcome.disputes = found?.disputes
     try task.store.setValue(ProbingOutcome.fact(iteration: iteration), outcome)
     logStudent(outcome.report)
-    warnOfNewClassesWithoutExamples()
 
     let dataset = try task.store.blobs.put(encode(examples.fineTuningSamples))
     return FittedClassifier(model: model, dataset: dataset, samples: examples.count)
@@ -132,7 +124,6 @@ final class Probing {
   private func chooseEncoderAndDepth(keeping encoder: Int?) async throws -> EncoderChoice {
     if let encoder {
       try await computeFeatures(of: examples.images + task.validation.images, with: encoder)
-      try await keepOutdatedAnswers(with: encoder)
       // A certificate pays for each error with requests, so labeling trades no accuracy for depth.
       return try task.settings.isLabeling ? bestAtFullDepth(of: encoder) : searchDepths(of: encoder)
     }

@@ -40,11 +40,8 @@ struct ProbingOutcome: Codable {
   var model: Digest
   var features: StoredFeatures
   var peakBytes: Int?
-  var costs: FeatureCosts
   /// Nil unless cross-validation has found one.
   var gap: AgreementGap?
-  /// See `Probing.keptAnswers`.
-  var keptAnswers: [String]?
   var secondOpinion: SecondOpinion?
   /// Nil unless they still need a review.
   var disputes: [NameDispute]?
@@ -55,10 +52,9 @@ struct ProbingOutcome: Codable {
     of choice: EncoderChoice, _ student: ProbedStudent, model: Digest, gap: AgreementGap?,
     _ store: FeatureStore
   ) throws {
-    let costs = try store.costs()
     func describe(_ trial: EncoderSearch.Trial) throws -> ClassifierReport.Trial {
       let extractor = try store.extractor(trial.encoder)
-      return ClassifierReport.Trial(trial, of: extractor, cost: costs[extractor.model])
+      return try ClassifierReport.Trial(trial, of: extractor, cost: store.cost(of: extractor))
     }
     // The report has one trial for each depth. At the chosen depth, that is the chosen trial, even
     // if other levels have a slightly higher agreement.
@@ -85,9 +81,8 @@ struct ProbingOutcome: Codable {
     features = StoredFeatures(
       extractor: extractor.model, count: extractor.config.featureCount,
       offset: student.columns.lowerBound)
-    peakBytes = costs[extractor.model].peakBytes
+    peakBytes = try store.cost(of: extractor).peakBytes
     self.model = model
-    self.costs = costs
     self.gap = gap
   }
 }

@@ -68,8 +68,6 @@ struct StudentDescription {
   var classifier: ClassifierReport?
   /// A drop in agreement on unseen folders or series, if cross-validation has found one.
   var gap: AgreementGap?
-  /// The answers that it was trained on besides those of this run: see `OutdatedAnswers`.
-  var keptAnswers: [String] = []
   /// Nil unless the class names often contradict the teacher.
   var secondOpinion: SecondOpinion?
   /// Where the run's ledger has the features from which `comd predict` can compute answers.

@@ -151,7 +151,6 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
     }
     try await inputs.begin(showing: plan.split.training.first?.digest)
     try run.store.setFact(RunStore.taskPromptFact, options.definition.prompt)
-    try run.store.setValue(OutdatedAnswers.presentTaskFact, options.definition)
     try run.store.fixInputs([.trainingImages(plan.split.training.numbered(after: 0, iteration: 1))])
   }
 

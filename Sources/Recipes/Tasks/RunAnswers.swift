@@ -42,9 +42,7 @@ package struct RunAnswers: Sendable {
   package var grouping: Grouping?
   /// See `TaskSplit.hasSelectedImages`.
   package var hasSelectedImages: Bool?
-  /// The images that reviews of earlier runs have drawn, and those that a continued student was
-  /// trained on. A review draws none of them: of an earlier sample, the disagreements have become
-  /// labels, so only the agreements would be left.
+  /// The images that a continued student was trained on before this run. A review draws none.
   package var seenBefore: [Image]?
   /// Random training images on which the class names contradict the teacher. Their `student` is the
   /// answer of the names.

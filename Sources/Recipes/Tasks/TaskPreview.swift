@@ -34,7 +34,7 @@ package final class TaskPreview: Sendable {
     let preparation = try Preparation(settings, runFolder: runFolder, log: own)
     store = preparation.store
     fileDigests = preparation.fileDigests
-    if let resultsFrom { try preparation.inherit(from: resultsFrom, loggingTo: log) }
+    if let resultsFrom { try preparation.importResults(from: resultsFrom, loggingTo: log) }
     let inputs = try RunInputs(preparation)
     teacher = inputs.models.teacher
     let planner = TaskPlanner(task, preparation)

@@ -10,8 +10,8 @@ import ComdTasks
 import Foundation
 import Logging
 
-// What a task's run takes from an earlier one, and what it leaves: a verdict, a task card, a model
-// card and a table for review.
+// What a task's run pins, and what it leaves: a verdict, a task card, a model card and a table for
+// review.
 extension TaskRecipe {
   var pinnedFiles: [InputFiles] {
     let files = task.labels.filter { labelFolder($0) != $0 }
@@ -23,34 +23,6 @@ extension TaskRecipe {
         "task.labels.folders.\(index)", classFolders: folder, labels.compactMap { try? $0.get() })
     }
     return fromFiles + fromFolders
-  }
-
-  /// If the earlier run has a task, this one keeps its validation images.
-  func inherit(from earlier: String, into store: RunStore) throws {
-    let other = try RunStore(reusing: earlier)
-    guard var plan = try other.taskPlan() else { return }
-    let report = RunReport.decoder().decode(
-      RunReport.self, fromFile: RunFolder(path: earlier).report)
-    struct Review: Decodable { var drawn: [RunAnswers.Image] }
-    let review = JSONDecoder().decode(Review.self, fromFile: earlier + "/review.json")
-    let reviewed = (review?.drawn ?? []).map { RunAnswers.Image(name: $0.name, digest: $0.digest) }
-    // Without a cap, a long chain of runs could exceed the range that a stored plan may have.
-    let studentsBefore = min(1_000, plan.earlierStudents ?? 0)
-
-    plan.split = try other.split(of: plan)
-    plan.earlierStudents = try studentsBefore + other.measuredStudents()
-    plan.seenBefore = (plan.seenBefore ?? []) + reviewed
-    plan.teacherSpeed = report?.verdict?.teacher
-    try store.setLargeValue(TaskPlan.previousFact, plan)
-    try OutdatedAnswers.inherit(from: other, for: task.definition, into: store)
-    if let opinion = report?.verdict?.secondOpinion {
-      try store.setValue(RunStore.earlierOpinionFact, opinion)
-    }
-
-    struct Costs: Decodable { var costs: FeatureCosts }
-    let probed: Costs? = try other.value(
-      ProbingOutcome.fact(iteration: report?.student?.iteration ?? 1))
-    try store.setValue(FeatureCosts.earlierFact, probed?.costs ?? FeatureCosts())
   }
 
   func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {
@@ -89,7 +61,8 @@ extension TaskRecipe {
     inputs.log.warning(
       """
       \(added) images were added after this run started, and it does not use them. To train the \
-      next student, rerun with another --dir and `--results-from \(inputs.store.folder)`
+      next student, rerun with another --dir and `--results-from \(inputs.store.folder)`. The \
+      imported answers count toward --max-teacher-requests
       """)
   }
 }

@@ -16,7 +16,7 @@ struct TaskResults {
   let evaluated: [EvaluatedImage]
   /// The teacher's answers and the labels on which the student is trained.
   private let trainingAnswers: [String]
-  /// How many students were measured on the validation set, in this run and in earlier ones.
+  /// How many students were measured on the validation set.
   private let measuredStudents: Int
 
   var settings: RunSettings { task.settings }
@@ -41,15 +41,14 @@ struct TaskResults {
 
     student = try kind.describeStudent(of: savedIteration, examples: trainingAnswers.count)
     evaluated = try answers.evaluatedImages(baseline: student.baseline)
-    let earlierStudents = task.plan.earlierStudents ?? 0
-    measuredStudents = try earlierStudents + task.store.measuredStudents()
+    measuredStudents = try task.store.measuredStudents()
   }
 
   func verdict(in report: RunReport) throws -> Verdict {
     let split = try store.split(of: plan, upTo: answers.savedIteration)
     let nearNeighbors = AgreementGap(definition, evaluated, neighbored: Set(plan.neighbored ?? []))
     var verdict = Verdict(
-      definition, evaluated, training: trainingAnswers + student.keptAnswers,
+      definition, evaluated, training: trainingAnswers,
       hasBaseline: student.baseline != nil,
       students: comparedStudents, leaks: plan.leaks ?? [],
       gaps: [student.gap, nearNeighbors].compactMap(\.self), target: task.options.target)
@@ -105,10 +104,6 @@ struct TaskResults {
         "Active learning prefers difficult training images, so the cross-validated agreement may "
           + "underestimate the student.")
     }
-    if !student.keptAnswers.isEmpty {
-      notes.append(
-        "\(student.keptAnswers.count) training answers are from before classes were added.")
-    }
     let unansweredTraining = split.training.count - trainingAnswers.count
     let unanswered = unansweredTraining + evaluated.count { $0.teacher == nil }
     if let limit = try store.fact(Fact.reachedLimit) {
@@ -157,16 +152,10 @@ struct TaskResults {
     return speed
   }
 
-  /// The speed in this run, or that of an earlier run if all answers were imported from it.
+  /// It is unknown if all answers were imported.
   private func teacherSpeed(in report: RunReport) throws -> Verdict.Speed {
-    let measured =
-      if settings.endpoints[.teacher] == nil {
-        Verdict.Speed(cost(of: .teacher, in: report.costs ?? []))
-      } else {
-        try endpointSpeed(in: report)
-      }
-    if measured.imagesPerSecond == nil, let earlier = plan.teacherSpeed { return earlier }
-    return measured
+    if settings.endpoints[.teacher] != nil { return try endpointSpeed(in: report) }
+    return Verdict.Speed(cost(of: .teacher, in: report.costs ?? []))
   }
 
   private func endpointSpeed(in report: RunReport) throws -> Verdict.Speed {
@@ -176,7 +165,8 @@ struct TaskResults {
     let totalCost = report.tokens?.first?.cost
     return Verdict.Speed(
       imagesPerSecond: seconds > 0 ? Double(results) / seconds : nil, peakBytes: nil,
-      costPerImage: totalCost.map { $0 / Double(max(1, paidAnswers)) }, isEndpoint: true)
+      costPerImage: paidAnswers > 0 ? totalCost.map { $0 / Double(paidAnswers) } : nil,
+      isEndpoint: true)
   }
 
   /// The compute times and the memory that workers report with their results.

@@ -50,8 +50,6 @@ struct IndependentImagesTests {
         let digest = Digest(words: (UInt64(numbers[2]), UInt64(numbers[0]), 0, 0))
         return (digest, Self.thumbnail(scene: numbers[2], symmetry: numbers[0]))
       }
-    } isAnswered: { _ in
-      false
     }
     let split = drawn.split
     let held = Set(split.validation.map(\.digest.words.0))
@@ -108,8 +106,6 @@ struct IndependentImagesTests {
         let image = Image(width: 16, height: 16, pixels: pixels)
         return (Digest(words: (UInt64(number), 0, 0, 0)), Thumbnail(image))
       }
-    } isAnswered: { _ in
-      false
     }
     let expected = drawn.split.validation.map(\.digest).filter { $0.words.0 < 40 }
     #expect(drawn.findNeighbored() == expected && !expected.isEmpty)

@@ -21,14 +21,6 @@ struct InputTrialTests {
     return trial
   }
 
-  @Test("of comd 2.0 is read without its offer to shrink the student")
-  func earlierVersion() throws {
-    let input = #"{"side": 512, "pads": false, "gigaflops": 1, "losses": [2]}"#
-    let shrinking = #"{"input": \#(input), "seconds": 60, "breakEvenImages": 900}"#
-    let stored = #"{"inputs": [\#(input)], "shrinking": \#(shrinking)}"#
-    #expect(try JSONDecoder().decode(InputTrial.self, from: Data(stored.utf8)).chosen?.side == 512)
-  }
-
   @Test(
     "takes the cheapest input that is as good as the best, and looks further only while more pixels pay"
   )

@@ -14,23 +14,27 @@ struct TaskSplitTests {
   }
 
   /// A file's content is the number in its name: `a/7` and `b/7` are copies, `7~` is another
-  /// encoding of 7, and `7!` is unreadable. `offset` is subtracted from the number.
-  private func draw(
-    _ request: SplitRequest, offset: UInt64 = 0, onRead: @escaping () -> Void = {},
-    isAnswered: @escaping (Digest) -> Bool = { _ in false }
-  ) throws -> DrawnSplit {
+  /// encoding of 7, and `7!` is unreadable.
+  private func draw(_ request: SplitRequest, onRead: @escaping () -> Void = {}) throws -> DrawnSplit
+  {
     func content(of name: String) -> ImageContent? {
       onRead()
       if name.hasSuffix("!") { return nil }
       let digits = name.split(separator: "/").last?.filter(\.isNumber) ?? ""
-      let number = (UInt64(digits) ?? 0) - offset
+      let number = UInt64(digits) ?? 0
       var random = SeededRandom(seed: number)
       let shift = name.hasSuffix("~") ? 2 : 0
       let pixels = (0..<12).map { _ in UInt8(random.below(250) + shift) }
       let image = Image(width: 2, height: 2, pixels: pixels)
       return (Digest(words: (number, UInt64(shift), 0, 0)), Thumbnail(image))
     }
-    return try drawSplit(request, read: { $0.map(content) }, isAnswered: isAnswered)
+    return try drawSplit(request, read: { $0.map(content) })
+  }
+
+  /// The answers that a run with this split has paid for.
+  private func answers(of split: TaskSplit) -> [String: Digest] {
+    let asked = split.evaluation + split.training.filter { $0.label == nil }
+    return Dictionary(uniqueKeysWithValues: asked.map { ($0.name, $0.digest) })
   }
 
   private func names(_ range: Range<Int>) -> [String] { range.map { "\($0)" } }
@@ -81,8 +85,6 @@ struct TaskSplitTests {
         let page = Image(width: 8, height: 8, pixels: pixels)
         return (Digest(words: (UInt64(name) ?? 0, 0, 0, 0)), Thumbnail(page))
       }
-    } isAnswered: { _ in
-      false
     }
     let split = drawn.split
     #expect(split.validation.count == validation && split.training.count == training)
@@ -108,8 +110,6 @@ struct TaskSplitTests {
         let digest = Digest(words: (UInt64(numbers[0]), UInt64(numbers[1]), 0, 0))
         return (digest, Thumbnail(Image(width: 256, height: 256, pixels: pixels)))
       }
-    } isAnswered: { _ in
-      false
     }
   }
 
@@ -158,17 +158,6 @@ struct TaskSplitTests {
     #expect(try draw(request).split.separatesLabels == isGrouped)
   }
 
-  @Test("of the next run recognizes images that have taken each other's names")
-  func renumbered() throws {
-    let first = request(names(0..<100))
-    let before = try draw(first).split
-    var next = request(names(1..<101))
-    next.previous = before
-    let split = try draw(next, offset: 1, isAnswered: { _ in true }).split
-    #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
-    #expect(split.training.map(\.digest) == before.training.map(\.digest))
-  }
-
   @Test("keeps each folder on one side")
   func folders() throws {
     var request = request((0..<240).map { "clip\($0 % 12)/\($0)" })
@@ -193,79 +182,111 @@ struct TaskSplitTests {
   }
 
   @Test(
-    "of the next run keeps the validation set, trains on corrections, and pays only for new images")
-  func nextRun() throws {
-    let first = request(names(0..<100))
-    let before = try draw(first).split
-    var next = request(names(0..<500), requests: 50)
-    next.previous = before
+    "is the same with a run's imported answers, and takes no request", arguments: [0, 200, 400])
+  func imported(limit: Int) throws {
+    let before = try draw(request(names(0..<2_000), requests: 400)).split
+    var next = request(names(0..<2_000), requests: limit)
+    next.answered = answers(of: before)
+    let drawn = try draw(next)
+    #expect(drawn.split.validation == before.validation && drawn.split.training == before.training)
+    #expect(drawn.split.requests == 0 && !drawn.reusesSelectedImages)
+    #expect(drawn.split.hasSelectedImages == nil)
+  }
+
+  @Test("is the same, also in its order, if only some of a run's answers are imported")
+  func partlyImported() throws {
+    var next = request(names(0..<2_000), requests: 400)
+    let before = try draw(next).split
+    next.answered = answers(of: before).filter { $0.value.words.0.isMultiple(of: 2) }
+    let split = try draw(next).split
+    #expect(split.validation == before.validation && split.training == before.training)
+    #expect(split.requests == 400 - next.answered.count)
+  }
+
+  @Test("counts imported answers toward a higher limit, and validates on no training image")
+  func importedAndNew() throws {
+    var next = request(names(0..<2_000), requests: 600)
+    next.answered = try answers(of: draw(request(names(0..<2_000), requests: 400)).split)
+    let split = try draw(next).split
+    #expect((split.validation.count, split.training.count, split.requests) == (150, 450, 200))
+    #expect(Set(split.validation.map(\.digest)).isDisjoint(with: split.training.map(\.digest)))
+  }
+
+  @Test("without requests trains on the corrections of imported answers")
+  func corrections() throws {
+    let before = try draw(request(names(0..<500), requests: 100)).split
+    var next = request(names(0..<500), requests: 0)
+    next.answered = answers(of: before)
     for item in before.training.prefix(10) { next.labels[item.name] = human("a") }
-    let split = try draw(next, isAnswered: { $0.words.0 < 100 }).split
+    let split = try draw(next).split
     #expect(split.validation == before.validation && split.labeled.isEmpty)
-    #expect(split.training.count { $0.label != nil } == 10)
-    #expect(split.training.count == 75 + 50 && split.requests == 50)
+    #expect(split.training.count { $0.label != nil } == 10 && split.training.count == 75)
+    #expect(split.requests == 0 && split.hasSelectedImages == nil)
+  }
+
+  @Test("trains on the imported images that another student has selected, and selects no more")
+  func importedSelection() throws {
+    var first = request(names(0..<2_000), requests: 400)
+    first.method = Method(iterations: 2)
+    let planned = try draw(first).split
+    let selected = try #require(planned.candidates).suffix(try #require(planned.perIteration))
+    let before = planned.including(Set(selected.map(\.digest)))
+    var next = first
+    next.answered = answers(of: before)
+    let drawn = try draw(next)
+    #expect(drawn.split.validation == before.validation)
+    #expect(Set(drawn.split.training) == Set(before.training))
+    #expect(drawn.split.requests == 0 && drawn.split.candidates == nil)
+    #expect(drawn.reusesSelectedImages && drawn.split.hasSelectedImages == true)
+  }
+
+  @Test("ends its validation set before the first random image that it cannot pay for")
+  func unaffordable() throws {
+    let all = try draw(request(names(0..<400))).split
+    var next = request(names(0..<400), requests: 0)
+    next.answered = answers(of: all)
+    next.answered[all.validation[30].name] = nil
+    next.validationSize = 100
+    let drawn = try draw(next)
+    #expect(drawn.split.validation == Array(all.validation.prefix(30)))
+    #expect(drawn.unaffordableValidation == 70)
+    #expect(drawn.split.training.count == 369 && drawn.split.requests == 0)
   }
 
   @Test(
-    "for labeling counts an earlier run's training images toward its first sample",
-    arguments: [(100, 125), (400, 0)])
+    "for labeling counts imported answers toward its first sample",
+    arguments: [(100, 100), (400, 0)])
   func reusedForLabeling(answered: Int, requests: Int) throws {
-    let first = request(names(0..<answered))
     var next = request(names(0..<600), requests: 200)
-    (next.previous, next.candidateCount) = (try draw(first).split, 1_000)
-    let split = try draw(next, isAnswered: { $0.words.0 < answered }).split
-    #expect(split.requests == requests && split.training.count == 3 * answered / 4 + requests)
+    next.answered = try answers(of: draw(request(names(0..<answered))).split)
+    (next.validationSize, next.candidateCount) = (0, 1_000)
+    let split = try draw(next).split
+    #expect(split.requests == requests && split.training.count == answered + requests)
     #expect(split.candidates?.count == 600 - answered - requests)
   }
 
-  @Test("of the next run recognizes images that were moved or renamed", arguments: ["a/", "b"])
-  func renamed(prefix: String) throws {
-    let first = request(names(0..<100))
-    let before = try draw(first).split
-    var next = request(names(0..<100).map { prefix + $0 })
-    next.previous = before
-    let split = try draw(next, isAnswered: { _ in true }).split
-    #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
-    #expect(split.training.map(\.digest) == before.training.map(\.digest))
-  }
-
-  @Test("of the next run draws a new validation set if folders are now to stay together")
+  @Test("of imported answers keeps folders together, although the other run has not")
   func regrouped() throws {
     let first = request((0..<240).map { "clip\($0 % 12)/\($0)" })
     var next = first
-    (next.previous, next.grouping) = (try draw(first).split, .folder)
-    let split = try draw(next, isAnswered: { _ in true }).split
-    #expect((split.validation.count, split.training.count) == (60, 180))
+    (next.answered, next.grouping) = (try answers(of: draw(first).split), .folder)
+    let split = try draw(next).split
+    #expect((split.validation.count, split.training.count, split.requests) == (60, 180, 0))
   }
 
   @Test(
     "is a fair sample of what is left after the validation images with errors were deleted",
     arguments: [false, true])
-  func deleted(followsFirst: Bool) throws {
+  func deleted(importsAnswers: Bool) throws {
     func isWrong(_ item: TaskSplit.Item) -> Bool { item.digest.words.0 % 5 == 0 }
     let first = request(names(0..<2_000), requests: 800)
     let before = try draw(first).split
     let deleted = Set(before.validation.filter(isWrong).map(\.name))
     var next = request(names(0..<2_000).filter { !deleted.contains($0) }, requests: 800)
-    next.previous = followsFirst ? before : nil
-    let drawn = try draw(next)
-    let split = drawn.split
-    #expect(Set(drawn.lost) == (followsFirst ? deleted : []))
+    if importsAnswers { next.answered = answers(of: before).filter { !deleted.contains($0.key) } }
+    let split = try draw(next).split
     #expect(split.validation.count == 200 && split.validation.count(where: isWrong) >= 22)
     #expect(Set(split.validation).intersection(before.validation).count < 40)
-  }
-
-  @Test("of the next run draws a new validation set if images of the old one were overwritten")
-  func overwritten() throws {
-    let first = request(names(0..<400))
-    var before = try draw(first).split
-    before.validation[0].digest = Digest(words: (999, 0, 0, 0))
-    var next = request(names(0..<400))
-    next.previous = before
-    let drawn = try draw(next, isAnswered: { _ in true })
-    let split = drawn.split
-    #expect(drawn.lost == [before.validation[0].name] && split.validation.count == 100)
-    #expect(Set(split.validation).intersection(before.validation).count < 50)
   }
 
   @Test("uses the images of a preview, also if the folder has changed since", arguments: [0, 1])
@@ -279,54 +300,21 @@ struct TaskSplitTests {
     #expect(split.requests == 100 && (split == before) == (deleted == 0))
   }
 
-  @Test("knows along a chain of runs when the folder has outgrown its validation set")
-  func grown() throws {
-    var split: TaskSplit?
-    for count in [400, 416, 432] {
-      var next = request(names(0..<count))
-      next.previous = split
-      split = try draw(next, isAnswered: { _ in true }).split
-      #expect(split?.isOutgrown(by: count) == (count == 432))
-    }
-    var next = request(names(0..<800))
-    next.previous = split
-    next.mayKeepValidation = false
-    let new = try draw(next, isAnswered: { _ in true }).split
-    #expect(!new.isOutgrown(by: 800) && new.validation.count { $0.digest.words.0 >= 432 } > 25)
-  }
-
-  @Test("draws a larger validation set from all images, also those that a student has selected")
-  func enlargedAfterSelection() throws {
-    var first = request(names(0..<600), requests: 200)
-    first.candidateCount = 400
-    let before = try draw(first).split
-    let selected = Set((before.candidates ?? []).prefix(150).map(\.digest))
-    var next = request(names(0..<600))
-    next.previous = before.including(selected)
-    next.validationSize = 300
-    let split = try draw(next, isAnswered: { _ in true }).split
-    #expect(split.validation.count { selected.contains($0.digest) } > 25)
-  }
-
-  @Test("draws a larger validation set from the training images, if the earlier run has used all")
-  func enlargedWithoutUnusedImages() throws {
-    let before = try draw(request(names(0..<400))).split
-    try #require(before.validation.count == 100 && before.unused == 0)
+  @Test("draws a larger validation set from the imported training images")
+  func enlarged() throws {
     var next = request(names(0..<400), requests: 0)
-    next.previous = before
+    next.answered = try answers(of: draw(request(names(0..<400))).split)
     next.validationSize = 150
-    let split = try draw(next, isAnswered: { _ in true }).split
+    let split = try draw(next).split
     #expect(split.validation.count == 150 && split.training.count == 250 && split.requests == 0)
     #expect(Set(split.validation.map(\.digest)).isDisjoint(with: split.training.map(\.digest)))
   }
 
-  @Test("tells labels that have chosen its images from those of an earlier random sample")
+  @Test("notes that labels have chosen some of its images")
   func chosenByLabels() throws {
     var corrected = request(names(0..<2_000), requests: 100)
     for name in names(0..<40) { corrected.labels[name] = human("a") }
-    let split = try draw(corrected).split
-    let sampled = Set((0..<40).map { Digest(words: ($0, 0, 0, 0)) })
-    #expect(split.hasLabels(outside: []) && !split.hasLabels(outside: sampled))
+    #expect(try draw(corrected).split.hasSelectedImages == true)
   }
 
   @Test("reports copies of an image that have different labels")
@@ -347,7 +335,7 @@ struct TaskSplitTests {
     #expect(try roundTrip(intact) == intact)
     let damages: [(inout TaskSplit) -> Void] = [
       { $0.perIteration = number }, { $0.images = number }, { $0.unused = number },
-      { $0.requests = number }, { $0.imagesAtDraw = number }, { $0.validation[0].group = number },
+      { $0.requests = number }, { $0.validation[0].group = number },
     ]
     for damage in damages {
       var split = intact

@@ -95,23 +95,4 @@ struct VerdictTargetTests {
     #expect(found.outcome == .notGoodEnough && !found.restsOnReview)
     #expect(found.reviewSentences.contains { $0.contains("optimistic") })
   }
-
-  @Test("reads a verdict and a review of comd 2.0.0, and keeps their missed classes")
-  func earlierVersion() throws {
-    let review = """
-      {"images": 900, "decisions": 9, "wins": 0, "losses": 9, "difference": [-0.03, 0.01],
-       "missed": ["c (0 of 9)"]}
-      """
-    let share = #"{"count": 99, "total": 100}"#
-    let text = """
-      {"outcome": "not-good-enough", "reservations": ["The student often misses c (0 of 9)."],
-       "prompt": "?", "classes": [], "fields": [], "confusion": [], "disagreements": [],
-       "agreement": {"name": "all", "student": \(share), "majority": {"count": 9, "total": 100}},
-       "trainingImages": 9, "unusedImages": 0, "notes": [], "review": \(review)}
-      """
-    var verdict = try JSONDecoder().decode(Verdict.self, from: Data(text.utf8))
-    verdict.setReview(verdict.review)
-    #expect(verdict.agreementMin == 0.9 && verdict.outcome == .notGoodEnough)
-    #expect(verdict.reviewSentences.last == "The student often misses c (0 of 9).")
-  }
 }

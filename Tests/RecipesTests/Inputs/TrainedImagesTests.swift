@@ -49,22 +49,6 @@ struct TrainedImagesTests {
     #expect(try list(of: second).isStrictSuperset(of: trained))
   }
 
-  @Test("do not validate a run that reuses its run's results", arguments: [1, 2])
-  func results(seed: Int) async throws {
-    let first = try makeRun(seed: 1)
-    let trained = Set(try await first.finish().cachePool.flatMap(\.images))
-
-    let second = try makeRun(seed: seed)
-    let store = try RunStore(folder: second.folder)
-    try CompetitiveRecipe().inherit(from: first.folder, into: store)
-    store.close()
-    try await second.finish()
-    #expect(!validationImages(of: second).isEmpty)
-    #expect(validationImages(of: second).isDisjoint(with: trained))
-    // The same settings still lead to the same requests, whose answers are paid for.
-    if seed == 1 { #expect(validationImages(of: second) == validationImages(of: first)) }
-  }
-
   @Test("leave a run without validation, and with a warning, if it has no other images")
   func nothingNew() async throws {
     let run = try makeRun(seed: 1)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Comd
 import ComdExecutors
+import ComdRecipes
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -15,13 +16,14 @@ struct RunCommand: AsyncParsableCommand {
       teacher writes the questions, and --instructions gives it examples. See docs/open-ended.md.
 
       Check the teacher's answers with --preview first. To resume an interrupted run, rerun the \
-      same command. To train another student on a task's answers, without new requests, pass \
-      --results-from and no --teacher.
+      same command. To train another student on a task's answers, without new requests, add \
+      --results-from, `--max-teacher-requests 0` and another --dir.
 
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal
-        comd run --results-from runs/first --dir runs/second \\
+        comd run --config runs/first/cluster.yaml --results-from runs/first \\
+          --max-teacher-requests 0 --dir runs/second \\
           --student facebook/dinov2-small:126:4
         comd run --config cluster.yaml --dir runs/first --workers 3
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
@@ -60,12 +62,16 @@ struct RunCommand: AsyncParsableCommand {
         "--config cannot be combined with --teacher, --images, --iterations or any other option "
           + "that describes the run: set it in the config file")
     }
-    guard others.resultsFrom == nil else { return }
     switch (options.teacher.model.isEmpty, options.images.isEmpty) {
     case (false, false): return
     case (true, false): throw ComdError.invalidInput("--teacher is missing: pass a URL or a model")
     case (false, true): throw ComdError.invalidInput("--images is missing: pass a folder of images")
     case (true, true):
+      if let earlier = others.resultsFrom {
+        throw ComdError.invalidInput(
+          "--results-from copies answers, but no options. Repeat the options of that run, or name "
+            + "its config file: `\(retrainingCommand(after: earlier))`")
+      }
       throw ComdError.invalidInput(
         "pass either --config, or --teacher and --images. To resume a run or to change its "
           + "--target, repeat its original command. See `comd run --help`")
@@ -97,8 +103,8 @@ struct RunCommand: AsyncParsableCommand {
 struct OtherResults: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Reuse another run's results wherever models, prompts and seeds match. A task also keeps "
-        + "that run's validation set.",
+      "Reuse another run's answers wherever models, prompts and seeds match. They count toward "
+        + "--max-teacher-requests.",
       valueName: "run"))
   var resultsFrom: String?
 

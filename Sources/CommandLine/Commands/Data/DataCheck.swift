@@ -35,9 +35,7 @@ struct DataCheck: AsyncParsableCommand {
   func validate() throws { try require("--trial", trial, in: 0...1_000) }
 
   func run() async throws {
-    var settings = try RunSettings.load(file: config, inputs: .mustExist) {
-      terminal.warning("\($0)")
-    }
+    var settings = try RunSettings.load(file: config, inputs: .mustExist)
     let scratchFolder = try ScratchFolder(for: "check")
     defer { scratchFolder.remove() }
     let scratch = scratchFolder.path

@@ -22,9 +22,6 @@ struct Label: AsyncParsableCommand {
       target: stored answers are reused. If the budget runs out, the student labels the \
       remaining images, and the summary says which agreement is certified. See docs/labeling.md.
 
-      To add a class later, add it to --choices, and pass a new --out and the earlier run's folder \
-      as --results-from. comd reuses an earlier answer if the image is unlikely to show that class.
-
       Example:
         comd label --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal \\

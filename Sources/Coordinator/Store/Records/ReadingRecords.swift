@@ -25,15 +25,10 @@ extension RunStore {
   }
 
   /// The contents of the training images that were selected after a task's first iteration, and up
-  /// to this one. It also reads a run of comd 2.0, which stored them as instructions.
+  /// to this one.
   public func selectedImages(upTo iteration: Int = .max) throws(StoreError) -> Set<Digest> {
-    try read { db in
-      let sql =
-        try db.count("PRAGMA user_version") == importableSchemaVersion
-        ? "SELECT image FROM instructions WHERE tuning BETWEEN 2 AND ?"
-        : "SELECT digest FROM training_images WHERE iteration BETWEEN 2 AND ?"
-      return try Set(db.rows(sql, [iteration]) { try $0.digest(0) })
-    }
+    let sql = "SELECT digest FROM training_images WHERE iteration BETWEEN 2 AND ?"
+    return try read { db in try Set(db.rows(sql, [iteration]) { try $0.digest(0) }) }
   }
 
   /// The assessments of an iteration so far.

@@ -1,4 +1,4 @@
-public import ComdDomain
+import ComdDomain
 
 /// Divides a folder's images into a validation set, training images and candidates, within a limit
 /// on the teacher's requests.
@@ -7,20 +7,17 @@ public import ComdDomain
 /// folder is. Images that are not independent form a group (see `Grouping`), and no group is both
 /// evaluated and trained on.
 ///
-/// - Parameters:
-///   - read: returns the content of each of these images, or nil for an unreadable one.
-///   - isAnswered: whether the previous run has the teacher's answer about an image.
-///   - wasAskedWithFewerClasses: whether the teacher has got an image before classes were added.
-///     Such an image is a candidate rather than one of the first training images.
-/// - Throws: the errors of the closures.
+/// The validation set depends on the names and the seed, and not on which images are answered. Two
+/// runs on the same folder therefore have the same one, although neither knows of the other.
+///
+/// - Parameter read: returns the content of each of these images, or nil for an unreadable one.
+/// - Throws: the errors of `read`.
 public func drawSplit(
-  _ request: SplitRequest, read: @escaping ([String]) throws -> [ImageContent?],
-  isAnswered: @escaping (Digest) throws -> Bool,
-  wasAskedWithFewerClasses: (Digest) throws -> Bool = { _ in false }
+  _ request: SplitRequest, read: @escaping ([String]) throws -> [ImageContent?]
 ) throws -> DrawnSplit {
   let images = ImageCache(read: read)
   let randomOrder = RandomOrder(of: request.names, seed: request.seed)
-  var order = randomOrder.sorted(request.names)
+  let order = randomOrder.sorted(request.names)
 
   // All labeled images are read, because a label also applies to the copies of its image.
   let labeledNames = randomOrder.sorted(Array(request.labels.keys))
@@ -28,44 +25,42 @@ public func drawSplit(
   let labels = ImageLabels(request.labels, images)
   let picker = ImagePicker(images, labels)
 
-  // The images of an earlier run may since have been moved, edited or deleted. Overwriting images
-  // leaves the names as they were, but the order of a new draw must still differ.
-  let earlier = try EarlierSplit(of: request, among: order, images)
-  let lost = earlier?.lost ?? []
-  if !lost.isEmpty {
-    order = RandomOrder(of: request.names + lost, seed: ~request.seed).sorted(request.names)
-  }
-
   // The evaluated images come first: the validation set, and further human labels for accuracy.
-  let evaluation = try EvaluationDraw(
-    request, keeping: earlier?.splitToKeep, order: order, labeledNames: labeledNames, picker)
+  let evaluation = try EvaluationDraw(request, order: order, labeledNames: labeledNames, picker)
   var split = TaskSplit()
   split.validation = evaluation.validation
   split.labeled = evaluation.labeled
-  split.requests = try split.evaluation.count { try !isAnswered($0.digest) }
+  split.requests = split.evaluation.count { request.answered[$0.name] == nil }
 
   // The remaining requests go to training images that are not related to an evaluated one. Images
-  // with a label or an earlier answer cost none, and those of a preview are paid for already.
+  // with a label or an imported answer cost none, and those of a preview are paid for already.
+  let answered = randomOrder.sorted(Array(request.answered.keys))
   let previewed = order.filter(request.previewed.contains)
   let notPreviewed = order.filter { !request.previewed.contains($0) }
   let leakFilter = LeakFilter(evaluated: split.evaluation, evaluation.sample, images)
-  let training = try TrainingSampler(request, picker, leakFilter, isAnswered: isAnswered).draw(
-    requests: request.requestsMax - split.requests,
-    probablyFree: labeledNames + (earlier?.usedNames ?? []), others: previewed + notPreviewed,
-    isAskedLast: wasAskedWithFewerClasses)
+  let training = try TrainingSampler(request, picker, leakFilter).draw(
+    answers: request.requestsMax - split.evaluation.count, free: labeledNames + answered,
+    others: previewed + notPreviewed)
   split.training = training.firstIteration
   split.candidates = training.candidates
   split.perIteration = training.perIteration
   split.requests += training.requests
 
-  // Later runs and the verdict need to know what the split was drawn from.
+  // The verdict and a review need to know what the split was drawn from.
   split.images = request.names.count
   split.unused = request.names.count(where: picker.isAvailable) + (split.candidates?.count ?? 0)
-  split.imagesAtDraw = earlier?.splitToKeep.map { $0.imagesAtDraw ?? $0.images }
-  split.hasSelectedImages = request.previous?.hasSelectedImages
+  let candidates = Set((split.candidates ?? []).map(\.name))
+  let afterFirstUnused = order.drop { !picker.isAvailable($0) && !candidates.contains($0) }
+  let reused = Set(split.training.map(\.name)).intersection(answered)
+  let reusesSelectedImages = afterFirstUnused.contains(where: reused.contains)
+  let hasOwnLabels = (split.labeled + split.training).contains {
+    $0.label != nil && request.answered[$0.name] == nil
+  }
+  if reusesSelectedImages || hasOwnLabels { split.hasSelectedImages = true }
 
   return DrawnSplit(
-    split: split, excluded: picker.excluded, lost: lost, labelConflicts: labels.conflicts,
+    split: split, excluded: picker.excluded, unaffordableValidation: evaluation.unaffordable,
+    reusesSelectedImages: reusesSelectedImages, labelConflicts: labels.conflicts,
     unusedLabels: labels.humanLabels(outside: split),
     lookalikes: split.evaluation.count { evaluation.sample.isLookalike($0.name) },
     appearance: Appearance(evaluation.sample.names.compactMap { images[$0]?.thumbnail }),

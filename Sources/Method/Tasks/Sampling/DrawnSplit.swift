@@ -15,9 +15,12 @@ public struct DrawnSplit {
   public let split: TaskSplit
   /// The images that cannot be used, in the order in which they were met.
   public let excluded: [(name: String, reason: Exclusion)]
-  /// The images that the earlier run was evaluated on, and that have been deleted or changed. They
-  /// may be those that its student got wrong, so the others are no longer a random sample.
-  public let lost: [String]
+  /// The number of images that the validation set lacks, because they have no imported answer and
+  /// the limit does not cover them.
+  public let unaffordableValidation: Int
+  /// Whether the training images with imported answers are not the first ones in the random order.
+  /// Another student may then have selected them for being difficult.
+  public let reusesSelectedImages: Bool
   /// The images whose human label is ignored, because a copy of them has another one.
   public let labelConflicts: [(name: String, copy: String)]
   /// The images with a human label that are neither trained nor evaluated on, because they are

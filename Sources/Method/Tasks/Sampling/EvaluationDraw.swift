@@ -3,68 +3,67 @@ import ComdDomain
 /// The images of a split that are not trained on.
 struct EvaluationDraw {
   /// See `TaskSplit.validation` and `TaskSplit.labeled`.
-  private(set) var validation: [TaskSplit.Item]
-  private(set) var labeled: [TaskSplit.Item]
+  private(set) var validation: [TaskSplit.Item] = []
+  private(set) var labeled: [TaskSplit.Item] = []
+  /// See `DrawnSplit.unaffordableValidation`.
+  private(set) var unaffordable = 0
   /// The groups that the images were drawn from.
   let sample: GroupedSample
 
   private let request: SplitRequest
   private let picker: ImagePicker
-  /// The student knows these images, so they cannot measure it.
-  private let trainedBefore: Set<Digest>
 
   /// Outside the validation set's groups, a label is evaluated on only if its group has at most
   /// this many images, because the whole group is lost for training.
   private static let labeledGroupSizeMax = 2
 
   /// - Parameters:
-  ///   - kept: the split of an earlier run whose evaluated images are used again.
   ///   - order: all images of the folder, in random order.
   ///   - labeledNames: the images that have a label, in random order.
-  init(
-    _ request: SplitRequest, keeping kept: TaskSplit?, order: [String], labeledNames: [String],
-    _ picker: ImagePicker
-  ) throws {
+  init(_ request: SplitRequest, order: [String], labeledNames: [String], _ picker: ImagePicker)
+    throws
+  {
     self.request = request
     self.picker = picker
-    trainedBefore = request.trainedBefore.union(kept?.training.map(\.digest) ?? [])
+    sample = try GroupedSample.draw(for: request, from: order, picker.images)
 
-    let keptValidation = kept?.validation.map(\.name) ?? []
-    let keptLabeled = kept?.labeled.map(\.name) ?? []
-    validation = try picker.pick(keptValidation.count, from: keptValidation)
-    labeled = try picker.pick(keptLabeled.count, from: keptLabeled)
-    sample = try GroupedSample.draw(
-      for: request, from: order, evaluated: (validation + labeled).map(\.name), picker.images)
-
-    // A validation set that is kept grows only if the user asks for a size.
     let validationGroups = chooseValidationGroups()
-    if kept == nil || request.validationSize != nil {
-      let missing = request.targetValidationSize - validation.count
-      validation += try picker.pick(missing, from: sample.interleavedMembers(of: validationGroups))
-    }
-    labeled += try pickHumanLabels(among: labeledNames, validationGroups: validationGroups)
+    let members = sample.interleavedMembers(of: validationGroups)
+    let wanted = members.prefix(request.targetValidationSize)
+    let affordable = affordableCount(of: wanted)
+    validation = try picker.pick(affordable, from: members)
+    unaffordable = wanted.count - affordable
+    labeled = try pickHumanLabels(among: labeledNames, validationGroups: validationGroups)
     numberGroups()
   }
 
   private var evaluated: [TaskSplit.Item] { validation + labeled }
 
-  /// The groups of the kept images, and random ones: one for each validation image if there are
-  /// enough, and otherwise a quarter of them. Half of the sample stays for training.
-  private func chooseValidationGroups() -> Set<String> {
-    var chosen = Set(evaluated.map { sample.group(of: $0.name) })
-    if !chosen.isEmpty, request.validationSize == nil { return chosen }
+  /// Imported answers may make the validation set larger than the limit. It then ends before the
+  /// first image that cannot be paid for. Skipping to the next answered one would not leave a
+  /// random sample, because another student may have selected that image for being difficult.
+  private func affordableCount(of images: ArraySlice<String>) -> Int {
+    if request.answered.isEmpty { return images.count }
+    let unanswered = images.indices.filter { request.answered[images[$0]] == nil }
+    return unanswered.dropFirst(request.requestsMax).first ?? images.count
+  }
 
+  /// Random groups: one for each validation image if there are enough, and otherwise a quarter of
+  /// them. Half of the sample stays for training.
+  private func chooseValidationGroups() -> Set<String> {
     let imagesMin = request.targetValidationSize
     let imagesMax = max(imagesMin, sample.names.count / 2)
     let groupsMin = min(imagesMin, sample.groupCount / 4)
-    var images = chosen.reduce(0) { $0 + sample.members(of: $1).count }
+    var chosen: Set<String> = []
+    var images = 0
     for group in sample.names.map(sample.group) where !chosen.contains(group) {
       if images >= imagesMin, chosen.count >= groupsMin { break }
       let members = sample.members(of: group)
       let leavesEnoughForTraining =
         images + members.count <= imagesMax && members.count < sample.names.count
       let digests = members.compactMap { picker.images[$0]?.digest }
-      guard leavesEnoughForTraining, trainedBefore.isDisjoint(with: digests) else { continue }
+      let isNewToStudent = request.trainedBefore.isDisjoint(with: digests)
+      guard leavesEnoughForTraining, isNewToStudent else { continue }
       chosen.insert(group)
       images += members.count
     }
@@ -86,7 +85,7 @@ struct EvaluationDraw {
       return validationGroups.contains(group) || (isSmall && request.grouping != .folder)
     }
     return try picker.pick(
-      min(labelsMissing, requestsLeft), from: separable, avoiding: trainedBefore)
+      min(labelsMissing, requestsLeft), from: separable, avoiding: request.trainedBefore)
   }
 
   /// Gives the images that share a group the position of its first image as their `Item.group`.

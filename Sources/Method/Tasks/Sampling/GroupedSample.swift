@@ -2,7 +2,7 @@ import ComdDomain
 
 /// The images that are compared with each other to find their groups.
 struct GroupedSample {
-  /// Images with distinct contents, in random order after the evaluated ones.
+  /// Images with distinct contents, in random order.
   let names: [String]
   let grouping: Grouping
   private let groups: ImageGroups
@@ -15,29 +15,24 @@ struct GroupedSample {
 
   /// Reads and groups the images that the run is going to use. If groups will take many of them out
   /// of training, it reads twice as many, to replace those.
-  ///
-  /// - Parameter evaluated: the images that are kept from an earlier run.
-  static func draw(
-    for request: SplitRequest, from order: [String], evaluated: [String], _ images: ImageCache
-  ) throws -> GroupedSample {
+  static func draw(for request: SplitRequest, from order: [String], _ images: ImageCache) throws
+    -> GroupedSample
+  {
     let candidates = min(request.candidateCount ?? 0, candidatesMax)
-    let size = max(min(request.requestsMax, sizeMax), request.targetValidationSize, candidates)
+    let size = max(min(request.sampleSize, sizeMax), request.targetValidationSize, candidates)
     let rest = try images.load(readable: size, from: order)
-    let sample = GroupedSample(size, from: order, after: evaluated, request.grouping, images)
+    let sample = GroupedSample(size, from: order, request.grouping, images)
     guard request.grouping == .auto, !sample.isMostlyIndependent else { return sample }
 
     _ = try images.load(readable: size, from: rest)
-    return GroupedSample(2 * size, from: order, after: evaluated, request.grouping, images)
+    return GroupedSample(2 * size, from: order, request.grouping, images)
   }
 
   /// Groups the images that have been read, but no more than `size` or `sizeMax`, if that is
   /// larger.
-  private init(
-    _ size: Int, from order: [String], after evaluated: [String], _ grouping: Grouping,
-    _ images: ImageCache
-  ) {
+  private init(_ size: Int, from order: [String], _ grouping: Grouping, _ images: ImageCache) {
     var seen = Set<Digest>()
-    let distinct = (evaluated + order).filter { name in
+    let distinct = order.filter { name in
       guard let digest = images[name]?.digest else { return false }
       return seen.insert(digest).inserted
     }

@@ -21,75 +21,61 @@ struct TrainingSampler {
   private let request: SplitRequest
   private let picker: ImagePicker
   private let leakFilter: LeakFilter
-  private let isAnswered: (Digest) throws -> Bool
 
-  init(
-    _ request: SplitRequest, _ picker: ImagePicker, _ leakFilter: LeakFilter,
-    isAnswered: @escaping (Digest) throws -> Bool
-  ) {
+  init(_ request: SplitRequest, _ picker: ImagePicker, _ leakFilter: LeakFilter) {
     self.request = request
     self.picker = picker
     self.leakFilter = leakFilter
-    self.isAnswered = isAnswered
   }
 
   /// - Parameters:
-  ///   - requests: those that the evaluated images have left. The number may be negative.
-  ///   - probablyFree: images that probably cost no request. All of them are read.
+  ///   - answers: the part of the limit that the evaluated images have left. It may be negative.
+  ///   - free: the images with a label or an imported answer. All of them are read.
   ///   - others: the images that are read, in this order, until there are enough.
-  ///   - isAskedLast: the images that the first iteration takes only if there are no others.
-  func draw(
-    requests: Int, probablyFree: [String], others: [String], isAskedLast: (Digest) throws -> Bool
-  ) throws -> Draw {
-    var affordable = max(0, requests)
+  func draw(answers: Int, free: [String], others: [String]) throws -> Draw {
+    let given = try pick(from: free, requestsMax: .max).all
+    let reused = given.count { request.answered[$0.name] != nil }
+    let affordable = max(0, answers - reused)
+
     var shares = RequestShares(affordable, given: .max, method: request.method)
     if let candidateCount = request.candidateCount {
       shares.first = affordable
       shares.candidates = candidateCount
     }
-    let picked = try pick(probablyFree, others, requestsMax: shares.first + shares.candidates)
+    let picked = try pick(from: others, requestsMax: shares.first + shares.candidates)
 
-    // With a fixed number of candidates, reused answers count toward the limit, too.
-    if request.candidateCount != nil {
-      let reused = try picked.all.count { try isAnswered($0.digest) }
-      affordable = max(0, affordable - reused)
-      shares.first = affordable
-    }
+    // The order does not depend on which answers were imported, and so neither does the student.
+    let labeled = given.filter { request.labels[$0.name] != nil }
+    let unlabeled = (given + picked.all).filter { request.labels[$0.name] == nil }
+    let byName = Dictionary(uniqueKeysWithValues: unlabeled.map { ($0.name, $0) })
+    let all = labeled + others.compactMap { byName[$0] }
 
     // If the limit covers every image, there is nothing to select from.
     if picked.needingRequest.count <= affordable {
-      return Draw(firstIteration: picked.all, requests: picked.needingRequest.count)
+      return Draw(firstIteration: all, requests: picked.needingRequest.count)
     }
-    let parts = try Dictionary(grouping: picked.needingRequest) { try isAskedLast($0.digest) }
-    let inOrder = parts[false, default: []] + parts[true, default: []]
-    let candidates = Array(inOrder.dropFirst(shares.first))
+    let candidates = Array(picked.needingRequest.dropFirst(shares.first))
     let postponed = Set(candidates)
     return Draw(
-      firstIteration: picked.all.filter { !postponed.contains($0) }, candidates: candidates,
+      firstIteration: all.filter { !postponed.contains($0) }, candidates: candidates,
       perIteration: shares.perIteration, requests: affordable)
   }
 
-  /// Picks images that do not leak, of which at most `requestsMax` need a request.
-  private func pick(_ probablyFree: [String], _ others: [String], requestsMax: Int) throws -> Picked
-  {
+  /// Picks images that do not leak, until `requestsMax` of them need a request.
+  private func pick(from names: [String], requestsMax: Int) throws -> Picked {
     var picked = Picked()
-    func requestsLeft() -> Int { requestsMax - picked.needingRequest.count }
-    func consider(_ name: String, _ content: ImageContent) throws {
+    try picker.images.scan(excludeEvaluatedGroups(from: names)) {
+      requestsMax - picked.needingRequest.count
+    } visit: { name, content in
       guard picker.isAvailable(name) else { return }
       if !isCopy(name), let reason = leakFilter.exclusion(of: name, byLook: content.thumbnail) {
         picker.exclude(name, as: reason)
         return
       }
-      let needsRequest = try picker.labels[content.digest] == nil && !isAnswered(content.digest)
-      if needsRequest, requestsLeft() <= 0 { return }
       guard let item = picker.pick(name, content.digest) else { return }
       picked.all.append(item)
-      if needsRequest { picked.needingRequest.append(item) }
+      if item.label == nil, request.answered[name] == nil { picked.needingRequest.append(item) }
     }
-
-    let images = picker.images
-    try images.scan(excludeEvaluatedGroups(from: probablyFree), missing: { .max }, visit: consider)
-    try images.scan(excludeEvaluatedGroups(from: others), missing: requestsLeft, visit: consider)
     return picked
   }
 

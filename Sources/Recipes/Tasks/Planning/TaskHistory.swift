@@ -1,7 +1,9 @@
 import ComdBlobStore
 import ComdCoordinatorRuntime
+import ComdDatasets
 import ComdDistillation
 import ComdDomain
+import ComdExecutors
 import ComdSettings
 import ComdStore
 import ComdTasks
@@ -9,15 +11,14 @@ import Foundation
 
 /// What has happened before a task is planned. There are three sources, which are independent:
 ///
-/// - The **previous run** is the one that `--results-from` names. Its answers cost this run
-///   nothing, and its validation set is kept if possible.
+/// - **Imported answers** are those that `--results-from` has copied into the ledger. They count
+///   toward this run's limit, but need no request.
+/// - A **preview** has asked about some images in this run's own folder. Its answers count toward
+///   the limit, too.
 /// - The **student's runs** have trained the student that this run continues. Their training images
 ///   must not be validated on.
-/// - A **preview** has asked about some images in this run's own folder. Its answers are reused,
-///   but count toward this run's limit.
 struct TaskHistory {
-  /// The plan of the previous run, as `TaskRecipe.inherit` has completed it.
-  let previous: TaskPlan?
+  let hasImportedResults: Bool
   /// The splits of the student's runs; nil if one of those runs cannot be found.
   let studentSplits: [TaskSplit]?
   /// The images that the student has been trained on, in any kind of run.
@@ -27,20 +28,13 @@ struct TaskHistory {
   let previewed: Set<String>
 
   private let answers: StoredAnswers
-  private let outdated: OutdatedAnswers?
-  /// The images that the previous run has asked about.
-  private let previouslyAsked: Set<Digest>
+  private let progress: PreparationProgress
 
   init(_ task: TaskSettings, _ preparation: Preparation) throws {
     let answers = try StoredAnswers(task, preparation)
     self.answers = answers
-    outdated = try OutdatedAnswers(of: answers.teacher, preparation.settings, preparation.store)
-
-    previous = try preparation.store.previousTaskPlan()
-    let asked = previous.map { plan in
-      plan.validation(of: task.definition).images + plan.split.training.map(\.digest)
-    }
-    previouslyAsked = Set(asked ?? [])
+    progress = preparation.progress
+    hasImportedResults = try preparation.store.value(Fact.hasImportedResults) == true
 
     let splits = try splitsOfStudent(in: preparation.settings)
     studentSplits = splits
@@ -55,55 +49,30 @@ struct TaskHistory {
   /// A digest that changes with the teacher and the prompt.
   var teacherAndPrompt: Digest { answers.fingerprint }
 
-  private var studentTrainingImages: [TaskSplit.Item] { (studentSplits ?? []).flatMap(\.training) }
-
   /// See `RunAnswers.seenBefore`.
   var seenBefore: [RunAnswers.Image] {
-    let trained = studentTrainingImages.map { RunAnswers.Image(name: $0.name, digest: $0.digest) }
-    return (previous?.seenBefore ?? []) + trained
+    let trained = (studentSplits ?? []).flatMap(\.training)
+    return trained.map { RunAnswers.Image(name: $0.name, digest: $0.digest) }
   }
 
-  /// The images that earlier runs and reviews have drawn. A label on one of them does not mean that
-  /// a person has selected the image.
-  var sampledImages: Set<Digest> {
-    previouslyAsked.union((previous?.seenBefore ?? []).map(\.digest))
-  }
+  /// Whether the teacher's answer about an image is there without a request.
+  func isImported(_ image: Digest) throws -> Bool { try hasImportedResults && answers.has(image) }
 
-  /// Whether the previous run has paid for the teacher's answer about an image. Answers from a
-  /// preview are paid for by this run, so they must not make its sample larger.
-  func isInherited(_ image: Digest) throws -> Bool {
-    try previouslyAsked.contains(image) && answers.has(image)
-  }
-
-  /// Whether this run labels a folder with more classes than an earlier one had.
-  var hasAddedClasses: Bool { outdated != nil }
-
-  /// Whether the teacher has got an image before classes were added, even if it refused to answer.
-  func wasAskedWithFewerClasses(about image: Digest) throws -> Bool {
-    guard hasAddedClasses else { return false }
-    return try previouslyAsked.contains(image) || hasOutdatedAnswer(about: image)
-  }
-
-  private func hasOutdatedAnswer(about image: Digest) throws -> Bool {
-    try outdated?.answer(about: image) != nil
-  }
-
-  /// Whether there is a previous run, and none of its answers is of any use to this one.
-  func losesAllAnswers() throws -> Bool {
-    if previouslyAsked.isEmpty { return false }
-    return try !previouslyAsked.contains { try answers.has($0) || hasOutdatedAnswer(about: $0) }
-  }
-
-  /// The speed that the previous run has measured, if it had the same teacher and prompt.
-  func teacherSpeed() throws -> Verdict.Speed? {
-    try previouslyAsked.contains(where: answers.has) ? previous?.teacherSpeed : nil
-  }
-
-  /// How many earlier students were measured on a validation set; nil if all its images are new.
-  func studentsMeasured(on validation: [TaskSplit.Item]) -> Int? {
-    guard let previous else { return nil }
-    let earlier = Set(previous.split.validation.map(\.digest))
-    return earlier.isDisjoint(with: validation.map(\.digest)) ? nil : previous.earlierStudents
+  /// See `SplitRequest.answered`. The ledger knows an image only by its content, so this hashes
+  /// every file, which also finds those that were moved or renamed.
+  func importedAnswers(about names: [String], in folder: ImageFolder) throws -> [String: Digest] {
+    guard hasImportedResults else { return [:] }
+    progress.begin("finding the imported answers", unit: "images")
+    defer { progress.end() }
+    let digests = concurrentMap(names) { [progress] name -> Digest? in
+      defer { progress.add(1) }
+      return try? Digest(ofFile: folder.file(name))
+    }
+    var answered: [String: Digest] = [:]
+    for case (let name, let digest?) in zip(names, digests) where try answers.has(digest) {
+      answered[name] = digest
+    }
+    return answered
   }
 }
 
@@ -123,7 +92,7 @@ private func splitsOfStudent(in settings: RunSettings) throws -> [TaskSplit]? {
 
 /// The ledger's answers of this run's teacher to this run's prompt.
 private struct StoredAnswers {
-  let teacher: Digest
+  private let teacher: Digest
   private let prompt: TaskPrompt
   private let ledger: Ledger
 

@@ -12,11 +12,6 @@ extension TaskPlanner {
     let validation = Set(split.validation.map(\.digest))
     let studentSplits = history.studentSplits ?? []
     var reasons: [String] = []
-    if let before = split.imagesAtDraw, split.isOutgrown(by: split.images) {
-      reasons.append(
-        "the validation set was drawn when the folder had \(before) of its \(split.images) images. "
-          + "For a new one, use `comd run` with a higher --max-teacher-requests.")
-    }
     if studentSplits.contains(where: { reusesSurvivors(of: $0, in: validation) }) {
       reasons.append(
         "the student comes from a run of which validation images were deleted, and is measured "
@@ -27,13 +22,6 @@ extension TaskPlanner {
       reasons.append(
         "the student has been trained on the difficult images, and is measured on those that "
           + "were left. Start from the original student.")
-    }
-    // A new validation set avoids these images, but that of `--results-from` is kept.
-    let known = validation.intersection(history.trainedBefore).count
-    if known > 0 {
-      reasons.append(
-        "the student has been trained on \(known) validation images of the earlier run. Start "
-          + "from the original student, or without --results-from.")
     }
     if lookalikes > 0 {
       reasons.append(

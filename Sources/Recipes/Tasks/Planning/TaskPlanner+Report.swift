@@ -14,34 +14,44 @@ extension TaskPlanner {
   private static let fewSteps = 20
 
   /// Says what the run will do, and warns if that is probably not enough.
-  ///
-  /// - Parameter previous: the split of the run that this one follows.
-  func report(_ split: TaskSplit, after previous: TaskSplit?) {
+  func report(_ split: TaskSplit) {
     logPlan(split)
     // The student of `comd label` may be weak: the certificate makes up for it.
     if settings.isLabeling || split.validation.isEmpty { return }
     logLaterIterations(of: split)
-    if let previous { logChanges(from: previous, to: split) }
-    warnIfSmall(split, inheritsValidation: previous?.validation.isEmpty == false)
+    warnIfSmall(split)
   }
 
-  /// Warns if the validation set of `--results-from` had to be replaced.
+  /// Says what the answers from `--results-from` are worth to this run.
   ///
-  /// - Throws: `PreparationError` if the limit on requests does not cover the new one.
-  func reportLostImages(of drawn: DrawnSplit, limit: Int, after history: TaskHistory) throws {
-    guard let example = drawn.lost.first else { return }
-    let problem =
-      "\(drawn.lost.count) validation images of the earlier run, such as \(example), have been "
-      + "deleted or changed. The others are no longer a random sample, so a new validation set is "
-      + "drawn"
-    let requests = try drawn.split.evaluation.count { try !history.isInherited($0.digest) }
-    guard requests <= limit else {
-      throw PreparationError.model(
-        path: settings.data.images,
-        what: "\(problem), which needs \(requests) new answers. Restore the images, or pass a "
-          + "higher --max-teacher-requests and, for an endpoint, --teacher")
+  /// - Throws: `PreparationError` if they and the limit leave too few validation images.
+  func reportImportedAnswers(of request: SplitRequest, in drawn: DrawnSplit) throws {
+    if request.answered.isEmpty {
+      log.warning(
+        """
+        none of the imported answers can be used, because the teacher, the prompt, the classes or \
+        the images differ
+        """)
+      return
     }
-    log.warning("\(problem)")
+    let answers = Set(request.answered.values).count
+    log.notice("\(answers) images have an imported answer, which counts toward the request limit")
+
+    let size = drawn.split.validation.count
+    let unanswered = drawn.split.validation.count { request.answered[$0.name] == nil }
+    let reason = "the validation set is a random sample of the folder as it is now"
+    if drawn.unaffordableValidation > 0 {
+      let problem =
+        "\(reason), and only its first \(size) of \(size + drawn.unaffordableValidation) images "
+        + "can be answered within the request limit. Raise --max-teacher-requests, or use the "
+        + "images, the seed and the --group-by of the other run"
+      guard size >= Verdict.validationMin else {
+        throw PreparationError.model(path: settings.data.images, what: problem)
+      }
+      log.warning("\(problem)")
+    } else if unanswered > 0 {
+      log.notice("\(reason), and \(unanswered) of its images need a new answer")
+    }
   }
 
   func reportLabelConflicts(of drawn: DrawnSplit) {
@@ -70,9 +80,7 @@ extension TaskPlanner {
   func requireUsable(_ split: TaskSplit, needsValidation: Bool) throws {
     let problem: String
     if needsValidation, split.validation.isEmpty, task.maxTeacherRequests == 0 {
-      problem =
-        "this student needs a validation set, which the earlier run lacks: pass "
-        + "--max-teacher-requests and, for an endpoint, --teacher"
+      problem = "the teacher has to answer a validation set: raise --max-teacher-requests"
     } else if needsValidation, split.validation.isEmpty {
       problem =
         "no image can be used for validation"
@@ -122,25 +130,7 @@ extension TaskPlanner {
     }
   }
 
-  private func logChanges(from previous: TaskSplit, to split: TaskSplit) {
-    let before = previous.validation.count
-    let kept = Set(previous.validation.map(\.digest)).intersection(split.validation.map(\.digest))
-    if before > 0 {
-      log.log(
-        level: kept.count < before ? .warning : .notice,
-        "\(kept.count) of the earlier run's \(before) validation images are kept")
-    }
-    func labeledImages(of split: TaskSplit) -> Set<Digest> {
-      Set((split.evaluation + split.training).filter { $0.label != nil }.map(\.digest))
-    }
-    let lost = labeledImages(of: previous).subtracting(labeledImages(of: split)).count
-    if lost > 0 {
-      log.warning(
-        "\(lost) labels of the earlier run are not used; --labels can be given several times")
-    }
-  }
-
-  private func warnIfSmall(_ split: TaskSplit, inheritsValidation: Bool) {
+  private func warnIfSmall(_ split: TaskSplit) {
     let training = split.training.count + laterImages(of: split)
     let steps = arguments(for: split).steps(samples: split.training.count)
     let classes = task.definition.choices?.names.count ?? 0
@@ -155,12 +145,11 @@ extension TaskPlanner {
       return
     }
     let count = split.validation.count
-    let remedy = inheritsValidation ? "raise --validation-size" : remedy(for: split)
     if let size = settings.data.validationSize {
       // A size that the user has chosen needs no comment.
       if count < size { log.warning("only \(count) images can be used for validation: add images") }
     } else {
-      log.warning("\(count) validation images give only a rough verdict: \(remedy)")
+      log.warning("\(count) validation images give only a rough verdict: \(remedy(for: split))")
     }
   }
 }

@@ -11,7 +11,7 @@ import ComdTasks
 import Logging
 
 /// Divides a folder's images into a validation set, training images and candidates, within the
-/// limit on requests. `drawSplit` decides; this reads the files and the earlier runs for it.
+/// limit on requests. `drawSplit` decides; this reads the files and the ledger for it.
 final class TaskPlanner {
   let task: TaskSettings
   let preparation: Preparation
@@ -74,9 +74,9 @@ final class TaskPlanner {
 
   private func makePlan() throws -> TaskPlan {
     // Gather what the split depends on. `comd label` may be given millions of images, so it keeps
-    // only a sample of their names, unless labels or an earlier run refer to particular ones.
+    // only a sample of their names, unless labels or imported answers refer to particular ones.
     let history = try TaskHistory(task, preparation)
-    let samplesNames = settings.isLabeling && history.previous == nil && task.labels.isEmpty
+    let samplesNames = settings.isLabeling && !history.hasImportedResults && task.labels.isEmpty
     let folder = try ListedFolder(imageFolder, task, preparation, samplesNames: samplesNames)
     let allowance = try divideLimit(after: history)
     let request = try splitRequest(for: folder, limit: allowance.imageRequests, after: history)
@@ -84,20 +84,11 @@ final class TaskPlanner {
     // Draw it.
     preparation.progress.begin("reading images", unit: "images")
     defer { preparation.progress.end() }
-    let drawn = try drawSplit(
-      request, read: folder.readContents, isAnswered: history.isInherited,
-      wasAskedWithFewerClasses: history.wasAskedWithFewerClasses)
-    let plan = try plan(from: drawn, of: folder, allowance, after: history)
+    let drawn = try drawSplit(request, read: folder.readContents)
+    let plan = plan(from: drawn, of: folder, allowance, after: history)
 
     // Tell the user what it means, and refuse a plan that cannot work.
-    try reportLostImages(of: drawn, limit: allowance.imageRequests, after: history)
-    if try history.losesAllAnswers() {
-      log.warning(
-        """
-        the earlier run's answers are not used, because the teacher, the prompt or the classes \
-        differ. Only `comd label` keeps answers after such a change, and only if it adds classes
-        """)
-    }
+    if history.hasImportedResults { try reportImportedAnswers(of: request, in: drawn) }
     if allowance.priorRequests > 0 {
       let condition = settings.endpoints[.teacher] == nil ? "" : "if the teacher returns logprobs, "
       log.notice(
@@ -112,7 +103,7 @@ final class TaskPlanner {
     for leak in plan.leaks ?? [] { log.warning("\(leak)") }
     if let warning = folder.listing.pagesWarning { log.warning("\(warning)") }
     try requireUsable(plan.split, needsValidation: request.validationSize != 0)
-    report(plan.split, after: history.previous?.split)
+    report(plan.split)
     return plan
   }
 
@@ -121,13 +112,13 @@ final class TaskPlanner {
     let calibrates = task.calibrates && task.definition.choices != nil && !settings.hasHumanTeacher
     let priorCount = calibrates ? priorImageCount : 0
     let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
-    let unansweredPriorImages = try priorImages.count { try !history.isInherited($0) }
-    let priorRequests = task.maxTeacherRequests == 0 ? 0 : unansweredPriorImages
+    let priorShare = task.maxTeacherRequests == 0 ? 0 : priorCount
+    let priorRequests = try priorImages.prefix(priorShare).count { try !history.isImported($0) }
 
     let wasted = try store.updateWastedRequests(for: history.teacherAndPrompt)
     if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
 
-    let left = task.maxTeacherRequests - settings.spareTeacherRequests - priorRequests - wasted
+    let left = task.maxTeacherRequests - settings.spareTeacherRequests - priorShare - wasted
     return Allowance(
       priorImages: priorImages, priorRequests: priorRequests, imageRequests: max(0, left))
   }
@@ -141,70 +132,48 @@ final class TaskPlanner {
       .read(reportingIn: preparation.folder, log)
     request.validationSize = settings.data.validationSize
     request.method = settings.method
-    request.previous = history.previous?.split
+    request.answered = try history.importedAnswers(
+      about: Array(Set(folder.names).union(request.labels.keys)), in: imageFolder)
     request.trainedBefore = history.trainedBefore
     request.previewed = history.previewed
 
-    // After classes were added, an earlier validation set would have to be paid for again.
-    let hasEarlierValidationSet = request.previous?.validation.isEmpty == false
-    if !hasEarlierValidationSet || history.hasAddedClasses {
-      request.mayKeepValidation = false
-      request.validationSize =
-        request.validationSize ?? validationSizeOfLabeling(images: folder.names.count, limit: limit)
-    }
-
     if settings.isLabeling {
+      if settings.selectsBeforeTraining {
+        request.candidateCount = LabelingPlan.candidates
+        request.validationSize =
+          request.validationSize
+          ?? validationSizeOfLabeling(images: folder.names.count, limit: limit)
+      }
       // Labeling starts with a small sample, and leaves the other requests for later.
-      let unansweredValidation = try request.previous?.validation.count {
-        try !history.isInherited($0.digest)
-      }
       request.requestsMax = LabelingPlan.firstSample(
-        images: folder.listing.imageCount, limit: limit,
-        validation: request.validationSize ?? unansweredValidation,
+        images: folder.listing.imageCount, limit: limit, validation: request.validationSize,
         isRefitted: settings.selectsBeforeTraining)
-      if settings.selectsBeforeTraining { request.candidateCount = LabelingPlan.candidates }
-    } else if let previous = request.previous, !previous.validation.isEmpty,
-      previous.isOutgrown(by: folder.names.count)
-    {
-      // A new validation set may take up to half of the requests.
-      let validationSize = request.validationSize ?? previous.validation.count
-      if 2 * validationSize <= limit {
-        request.mayKeepValidation = false
-        log.warning("the folder has grown since the earlier run, so a new validation set is drawn")
-      }
     }
     return request
   }
 
   /// The certificate of `comd label` makes a classifier's validation set redundant, unless the user
-  /// has labels, with which it measures accuracy and checks the teacher's calibration. A run that
-  /// follows such a run without sending requests cannot have one either.
-  ///
-  /// - Returns: nil for any other run, which gets the default size.
-  private func validationSizeOfLabeling(images: Int, limit: Int) -> Int? {
-    guard settings.selectsBeforeTraining else { return nil }
-    guard settings.isLabeling else { return limit == 0 ? 0 : nil }
-    return task.labels.isEmpty ? 0 : min(Verdict.labelsMin, images / 4, limit / 6)
+  /// has labels, with which it measures accuracy and checks the teacher's calibration.
+  private func validationSizeOfLabeling(images: Int, limit: Int) -> Int {
+    task.labels.isEmpty ? 0 : min(Verdict.labelsMin, images / 4, limit / 6)
   }
 
   /// Adds what the draw does not know: the prior images, the images whose names were not kept, and
-  /// what earlier runs pass on.
+  /// what the student has seen before.
   private func plan(
     from drawn: DrawnSplit, of folder: ListedFolder, _ allowance: Allowance,
     after history: TaskHistory
-  ) throws -> TaskPlan {
+  ) -> TaskPlan {
     var split = drawn.split
     split.requests += allowance.priorRequests
     split.images += folder.omittedImages
     split.unused += folder.omittedImages
-    if split.hasLabels(outside: history.sampledImages) { split.hasSelectedImages = true }
 
     return TaskPlan(
-      split: split, priorImages: allowance.priorImages,
-      teacherSpeed: try history.teacherSpeed(), appearance: drawn.appearance,
+      split: split, priorImages: allowance.priorImages, appearance: drawn.appearance,
       leaks: leaks(of: split, lookalikes: drawn.lookalikes, after: history),
-      earlierStudents: history.studentsMeasured(on: split.validation),
       neighbored: task.grouping == .auto ? drawn.findNeighbored() : nil,
-      seenBefore: history.seenBefore, unusedLabels: drawn.unusedLabels)
+      seenBefore: history.seenBefore, unusedLabels: drawn.unusedLabels,
+      reusesSelectedImages: drawn.reusesSelectedImages)
   }
 }
