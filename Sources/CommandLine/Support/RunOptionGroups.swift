@@ -120,8 +120,10 @@ struct StudentOptions: ParsableArguments {
 
 /// Checks the options that both commands have, but describe differently.
 func requirePlan(requests: Int?, iterations: Int?, validationSize: Int?) throws {
-  try require(
-    "--max-teacher-requests", requests, in: TaskSettings.maxTeacherRequestsRange)
+  // A limit of 0 is for a run whose answers are all imported.
+  if requests != 0 {
+    try require("--max-teacher-requests", requests, in: TaskSettings.maxTeacherRequestsRange)
+  }
   try require("--iterations", iterations, in: 1...1_000)
   try require("--validation-size", validationSize, in: 1...100_000)
 }
