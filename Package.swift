@@ -506,7 +506,7 @@ let package = Package(
       name: "ComdTests",
       dependencies: [
         "Comd", "ComdDomain", "ComdFormats", "ComdLocks", "ComdRecipes", "ComdSettings",
-        "ComdShapes", "ComdTasks",
+        "ComdShapes", "ComdStore", "ComdTasks",
         "TestSupport",
       ],
       swiftSettings: strict + unoptimized),

@@ -3,17 +3,18 @@
 
 Labels folders of tiny, distinct images with the built-in models: a fifth of --images, and then all.
 Fails if the peak memory of the command, in its run or after it, grows by more than 100 bytes an
-image. The larger folder is then labeled again from its student's predictions, with kills on the
-way. The run samples 40,000 names, so its memory is constant only for more images than that.
+image. The larger folder is then labeled again, with a kill while it is predicted and another while
+it is certified. The run samples 40,000 names, so its memory is constant only for more images.
 
 example: scripts/label_scale.py --comd .build/release/comd
 """
 
 import argparse
+import contextlib
 import filecmp
 import pathlib
 import resource
-import shutil
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -48,6 +49,13 @@ def label(comd, folder, name, stops=lambda: False):
     return peaks
 
 
+def certificate_jobs(run):
+    """The number of images that a run has sent to its teacher for the certificate."""
+    with contextlib.closing(sqlite3.connect(f"file:{run}/run.sqlite?mode=ro", uri=True)) as db:
+        query = "SELECT count(*) FROM jobs WHERE array = 'answers for certificates'"
+        return db.execute(query).fetchone()[0]
+
+
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--comd", required=True)
@@ -66,19 +74,13 @@ def main():
         growth /= sizes[2] - sizes[1]
         print(f"{growth:.0f} bytes for each further image")
 
-        shutil.move(folder / "b.jsonl", folder / "expected")
-        own = folder / "b.run/label/student.jsonl"
-        asked = folder / "b.run/label/asked.jsonl"
-        ends = own.stat().st_size, asked.stat().st_size
-        asked.write_text("")
-        (folder / "b.run/label/teacher.jsonl").write_text("")
-        (folder / "b.run/label/history.plist").unlink()
-        with own.open("r+") as file:
-            file.truncate(ends[0] * 96 // 100)
-        label(chosen.comd, folder, "b", lambda: own.stat().st_size > 0.98 * ends[0])
-        label(chosen.comd, folder, "b", lambda: asked.stat().st_size > 0.5 * ends[1])
-        label(chosen.comd, folder, "b")
-        is_same = filecmp.cmp(folder / "b.jsonl", folder / "expected", shallow=False)
+        size = (folder / "b.run/label/student.jsonl").stat().st_size
+        asked = certificate_jobs(folder / "b.run")
+        own = folder / "c.run/label/student.jsonl"
+        label(chosen.comd, folder, "c", lambda: own.exists() and own.stat().st_size > size / 2)
+        label(chosen.comd, folder, "c", lambda: certificate_jobs(folder / "c.run") > asked / 2)
+        label(chosen.comd, folder, "c")
+        is_same = filecmp.cmp(folder / "b.jsonl", folder / "c.jsonl", shallow=False)
         print("the same file after kills" if is_same else "ANOTHER file after kills")
     sys.exit(0 if is_same and growth <= BYTES_MAX else 1)
 

@@ -1,4 +1,5 @@
 package import ComdCoordinatorCore
+import ComdCoordinatorRuntime
 package import Logging
 
 /// What the library reports while it works. It prints nothing itself.
@@ -56,6 +57,21 @@ package struct Reporter: Sendable {
 
   package func info(_ message: String) { send(.info(message)) }
   package func warning(_ message: String) { send(.warning(message)) }
+
+  /// A reporter for work inside a recipe, whose progress appears in the run's status.
+  func showingProgress(in status: PreparationProgress) -> Reporter {
+    var reporter = Reporter { [send] event in
+      guard case .progress(let update) = event else { return send(event) }
+      if update.isFinal {
+        status.end()
+        return send(event)
+      }
+      if status.current?.what != update.phase { status.begin(update.phase, unit: update.unit) }
+      status.update(update.completed, of: update.total)
+    }
+    reporter.serviceLog = serviceLog
+    return reporter
+  }
 
   /// Begins a phase.
   package func progress(_ phase: String, unit: String, total: Int?) -> ProgressMeter {

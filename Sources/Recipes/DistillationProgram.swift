@@ -26,19 +26,23 @@ package final class DistillationProgram: RunProgram {
   private var store: RunStore { preparation.store }
   private var log: Logger { preparation.log }
 
+  package var isIncremental: Bool { preparation.recipe.isIncremental }
+
   /// Pins the run's inputs, and imports the results of an earlier run.
   ///
   /// - Parameters:
+  ///   - recipe: nil for the one that the settings choose.
   ///   - configText: the text of `cluster.yaml`, whose digest is in the report.
   ///   - earlier: the folder of another run, whose results are reused for identical requests.
   /// - Throws: `PreparationError.otherInputs` if the run was started with other inputs.
   package convenience init(
-    _ settings: RunSettings, in run: OpenedRun, configText: String = "",
-    resultsFrom earlier: String? = nil, log: Logger,
+    _ settings: RunSettings, recipe: (any Recipe)? = nil, in run: OpenedRun,
+    configText: String = "", resultsFrom earlier: String? = nil, log: Logger,
     fetchEncoder: @escaping FetchEncoder = { $0.folder ?? $0.model }
   ) throws {
     let earlierLimits = try? TeacherLimits(of: run.store)
-    let preparation = try Preparation(settings, recipe: settings.recipe, in: run, log: log)
+    let preparation = try Preparation(
+      settings, recipe: recipe ?? settings.recipe, in: run, log: log)
     try run.store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
     if let earlier { try preparation.importResults(from: earlier, loggingTo: log) }
     try self.init(preparation, fetchEncoder: fetchEncoder)
@@ -87,10 +91,8 @@ package final class DistillationProgram: RunProgram {
     do {
       return try await preparation.recipe.run(context, inputs)
     } catch Budget.End.limit(let limit) {
-      let trained = try store.trainings().compactMap(\.export).last?.training
-      guard let trained, trained != .pretraining else { throw Budget.End.limit(limit) }
-      try store.setFact(Fact.reachedLimit, limit.name)
-      let iteration = try await context.once(Self.lastIteration) { trained.iteration }
+      let last = try store.lastIteration(within: limit)
+      let iteration = try await context.once(Self.lastIteration) { last }
       return .exhausted(afterIteration: iteration)
     }
   }
@@ -120,11 +122,11 @@ package final class DistillationProgram: RunProgram {
     throw Aborted(description: preparation.fileDigests.withNames("\(failure)"))
   }
 
-  /// Says what a new limit means for a run that has made its plan. `comd label` needs no such
-  /// remark, because it follows the new limit wherever it is.
+  /// Says what a new limit means for a run that has made its plan. An incremental recipe needs
+  /// no such remark, because it follows the new limit wherever it is.
   private func logChange(from earlier: TeacherLimits) throws {
     let settings = preparation.settings
-    guard try store.hasFixedInputs(), !settings.isLabeling else { return }
+    guard try store.hasFixedInputs(), !isIncremental else { return }
     let hasNewLimit = settings.teacherRequestLimit != earlier.maxRequests
     if wasFinished, hasNewLimit || settings.budget != earlier.budget {
       log.warning("this run has finished, so the new limit does not change it. \(nextRunAdvice)")
@@ -139,7 +141,7 @@ package final class DistillationProgram: RunProgram {
   }
 
   private func logReachedLimit() throws {
-    if wasFinished || preparation.settings.isLabeling { return }
+    if wasFinished || isIncremental { return }
     guard let limit = try store.fact(Fact.reachedLimit) else { return }
     log.warning(
       "the run has reached \(limit), and finishes with the answers that it has. \(nextRunAdvice)")
@@ -159,5 +161,17 @@ package final class DistillationProgram: RunProgram {
     if changed.isEmpty { return }
     let names = changed.prefix(10).joined(separator: ", ")
     log.log(level: level, "these files have changed since the run started: \(names)")
+  }
+}
+
+extension RunStore {
+  /// Notes that a limit has ended the training, and returns the iteration of the last student.
+  ///
+  /// - Throws: `Budget.End.limit` if there is none.
+  func lastIteration(within limit: ReachedLimit) throws -> Int {
+    let trained = try trainings().compactMap(\.export).last?.training
+    guard let trained, trained != .pretraining else { throw Budget.End.limit(limit) }
+    try setFact(Fact.reachedLimit, limit.name)
+    return trained.iteration
   }
 }

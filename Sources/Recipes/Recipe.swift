@@ -1,15 +1,24 @@
-import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdSettings
-import ComdStore
+package import ComdCoordinatorRuntime
+package import ComdDistillation
+package import ComdSettings
+package import ComdStore
 
 /// A method of distillation. Only `run` has to be implemented: docs/extending.md has an example.
-protocol Recipe: Sendable {
+package protocol Recipe: Sendable {
   /// The method itself. It is called from the top whenever the run starts or resumes, and
   /// `RunContext` skips what has been done.
   ///
   /// - Returns: why the run has finished.
   func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion
+
+  /// The command that starts the recipe. No other command may resume its run.
+  var command: String { get }
+
+  /// Whether a run that has finished goes on when it is started with a higher limit or more data.
+  var isIncremental: Bool { get }
+
+  /// The parameters of `planTask` and of the students, if the recipe uses those.
+  func taskParameters(for settings: RunSettings) -> TaskParameters
 
   /// Files that must not change once the run has started, besides those that every run has.
   var pinnedFiles: [InputFiles] { get }
@@ -25,18 +34,28 @@ protocol Recipe: Sendable {
 }
 
 extension Recipe {
-  var pinnedFiles: [InputFiles] { [] }
+  package var command: String { "comd run" }
 
-  func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {}
+  package var isIncremental: Bool { false }
 
-  func finish(_ report: RunReport, _ inputs: RunInputs, isRerun: Bool) throws -> [String: [UInt8]] {
+  package func taskParameters(for settings: RunSettings) -> TaskParameters {
+    TaskParameters(settings)
+  }
+
+  package var pinnedFiles: [InputFiles] { [] }
+
+  package func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {}
+
+  package func finish(_ report: RunReport, _ inputs: RunInputs, isRerun: Bool) throws
+    -> [String: [UInt8]]
+  {
     [:]
   }
 }
 
 extension RunSettings {
-  /// The one place where a run's recipe is chosen.
-  var recipe: any Recipe {
+  /// The one place where the recipe of `comd run` is chosen.
+  package var recipe: any Recipe {
     guard let task else { return CompetitiveRecipe() }
     return TaskRecipe(task: task, settings: self)
   }

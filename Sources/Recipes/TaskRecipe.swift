@@ -75,7 +75,7 @@ func distillTaskActively(
   return iteration == task.iterations ? .allIterations : .enoughAnswers(afterIteration: iteration)
 }
 
-/// The recipe of `comd run --prompt`, and of the run that trains a student for `comd label`.
+/// The recipe of `comd run --prompt`.
 struct TaskRecipe: Recipe {
   let task: TaskSettings
   let settings: RunSettings
@@ -87,29 +87,21 @@ struct TaskRecipe: Recipe {
 
   func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
     let planned = try await planTask(task, run, inputs)
+    let imagesPerIteration = planned.plan.split.perIteration ?? 0
+    return try await distill(planned, run) { _, _ in imagesPerIteration }
+  }
+
+  /// Runs the loop that the task is planned for.
+  ///
+  /// - Parameter batchSize: see `distillTaskActively`.
+  func distill(
+    _ planned: PlannedTask, _ run: RunContext,
+    batchSize: (StudentUncertainty, _ iteration: Int) throws -> Int
+  ) async throws -> Completion {
     let kind = try makeKind(planned)
-    guard settings.selectsBeforeTraining, let learner = kind as? any ActiveLearner else {
+    guard planned.parameters.selectsBeforeTraining, let learner = kind as? any ActiveLearner else {
       return try await distillTask(run, planned, kind: kind)
     }
-    switch task.goal {
-    case .student:
-      let imagesPerIteration = planned.plan.split.perIteration ?? 0
-      return try await distillTaskActively(run, planned, learner: learner) { _, _ in
-        imagesPerIteration
-      }
-    case .labeling(let agreement):
-      // Answers are bought for as long as they save more requests when the folder is certified.
-      let forecast = LabelingForecast(planned, agreement: agreement, run.progress)
-      return try await distillTaskActively(
-        run, planned, learner: learner, batchSize: forecast.batchSize)
-    }
-  }
-}
-
-extension RunSettings {
-  /// Whether a task's run is planned for `distillTaskActively`.
-  var selectsBeforeTraining: Bool {
-    guard classifier != nil, method.iterations > 1 else { return false }
-    return method.selection == .margin || isLabeling
+    return try await distillTaskActively(run, planned, learner: learner, batchSize: batchSize)
   }
 }

@@ -121,18 +121,13 @@ extension RunSettings {
   }
 
   private func text(of task: TaskSettings) -> String {
-    let agreement: Double? =
-      switch task.goal {
-      case .student: nil
-      case .labeling(let agreement): agreement
-      }
     let descriptions: Members = task.descriptions.sorted(by: <).map { (quoted($0), quoted($1)) }
     return mapping([
       ("prompt", quoted(task.definition.prompt)),
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
       ("descriptions", descriptions.isEmpty ? nil : mapping(descriptions)),
-      ("max_teacher_requests", task.maxTeacherRequests), ("agreement", agreement),
+      ("max_teacher_requests", task.maxTeacherRequests),
       ("target", task.target),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),

@@ -155,14 +155,6 @@ public struct RunSettings: Hashable, Sendable {
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining }
 
-  /// Whether this is the run of `comd label`.
-  public var isLabeling: Bool {
-    switch task?.goal {
-    case .labeling: true
-    case .student, nil: false
-    }
-  }
-
   /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
   static func pretrainDefault(seed: UInt64) -> TrainingArguments {
     TrainingArguments(learningRate: 2e-3, trained: .projector, seed: seed)

@@ -52,16 +52,6 @@ public struct TaskSettings: Hashable, Sendable {
     }
   }
 
-  /// What the run is for.
-  public enum Goal: Hashable, Sendable {
-    /// A student that can replace the teacher: `comd run`.
-    case student
-    /// Labels for the whole folder, of which at least this fraction agrees with the teacher:
-    /// `comd label`. The run asks for as many answers as save requests later. The agreement may
-    /// change when it is resumed.
-    case labeling(agreement: Double)
-  }
-
   public static let defaultStudent = "HuggingFaceTB/SmolVLM-256M-Instruct"
   public static let defaultMaxTeacherRequests = 1_000
   public static let maxTeacherRequestsRange = 40...10_000_000
@@ -77,8 +67,6 @@ public struct TaskSettings: Hashable, Sendable {
   public var labels: [String] = []
   /// 0 uses only the answers of an earlier run.
   public var maxTeacherRequests = defaultMaxTeacherRequests
-  /// In `cluster.yaml`, the key `agreement` selects labeling.
-  public var goal = Goal.student
   /// The agreement at which the verdict is `good-enough`. It affects nothing but the verdict, so it
   /// may change after the run.
   public var target = Verdict.defaultTarget
@@ -181,9 +169,6 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
     section.take(
       "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange),
       into: &task.maxTeacherRequests)
-  }
-  if let agreement = section.value("agreement", .number(TaskSettings.agreementRange)) {
-    task.goal = .labeling(agreement: agreement)
   }
   section.take("target", .number(Verdict.targetRange), into: &task.target)
   section.take(

@@ -77,7 +77,6 @@ extension RunSettings {
     #   descriptions: {metal: a tin can}    # for a classifier, where a class name says little
     #   labels: labels.csv                  # human labels for some of the images
     #   max_teacher_requests: \(TaskSettings.defaultMaxTeacherRequests)
-    #   agreement: 0.95                     # set by `comd label`: docs/labeling.md
     #   target: 0.9                         # the agreement at which the student is good enough
     #   group_by: auto                      # what stays on one side of the split; folder, none
     #   calibration: true                   # correct the teacher's bias toward some choices

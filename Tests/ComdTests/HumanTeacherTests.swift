@@ -1,6 +1,7 @@
 import ComdDomain
 import ComdFormats
 import ComdSettings
+import ComdStore
 import ComdTasks
 import Foundation
 import TestSupport
@@ -23,26 +24,31 @@ extension HumanTeacher {
 @Suite("A human teacher", .timeLimit(.minutes(5)))
 struct HumanTeacherTests {
   private let folder: TemporaryFolder
+  private let store: RunStore
   private let task: ImageTask
 
   init() throws {
     folder = try TemporaryFolder()
+    store = try RunStore(folder: folder.path("run"))
     task = ImageTask(prompt: "Which?", answer: .choice(try Choices(["cat", "dog"])))
   }
 
   private func start() throws -> HumanTeacher {
-    try HumanTeacher(task, pixelMapping: .standard, runFolder: folder.path)
+    let teacher = HumanTeacher(task, pixelMapping: .standard)
+    try teacher.keepAnswers(in: store)
+    return teacher
   }
 
-  /// The task's value is nil if the request fails.
+  /// Asks through the ledger, as a run does. The task's value is nil if the request fails.
   private func ask(_ teacher: HumanTeacher, seed: Int = 0, bytes: [UInt8] = priorImage(0).png())
     throws -> Task<String?, any Error>
   {
     let digest = try #require(Digest(hex: String(format: "%064d", seed)))
     let image = InputImage(name: "image", digest: digest) { bytes }
     let request = GenerationRequest(ServedModel(digest), image: digest, form: .text)
+    let backend = LedgerBackend(teacher, as: .teacher, ledger: store.ledger)
     return Task {
-      let reply = try await teacher.answer(request, images: [image])
+      let reply = try await backend.answer(request, images: [image])
       guard case .success(let result) = reply.outcome else { return nil }
       return result.text
     }

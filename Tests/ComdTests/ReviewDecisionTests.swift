@@ -39,17 +39,11 @@ struct ReviewDecisionTests {
     let task = ImageTask(
       prompt: "?", answer: hasChoices ? .choice(try Choices(["yes", "no"])) : .text)
     let order = try JSONDecoder().decode(
-      ReviewOrder.self, from: Data(#"{"id": "", \#(body)}"#.utf8))
+      SubmittedDecision.self, from: Data(#"{"id": "", \#(body)}"#.utf8))
     let decision = try order.decision(about: image(), task)
     #expect(decision.finding == expected)
     #expect(ReviewState(decisions: [decision]).rejectedImages.isEmpty == (expected != .neither))
     #expect((decision.label != nil) == [.teacher, .student].contains(expected))
-  }
-
-  @Test("take the key \"both, or can't tell\" of comd 2.0.0 for \"can't tell\"")
-  func earlierVersion() {
-    let decision = ReviewState.Decision(image: image(), teacherIsRight: true, studentIsRight: true)
-    #expect(decision.finding == .cannotTell)
   }
 
   @Test("keep a drawn disagreement open although its file is deleted")

@@ -70,16 +70,16 @@ struct ForeignRunTests {
     }
 
     display(variantsOf: try trial.text("a.run/report.json"))
-    let state = try trial.text("a.run/review.json")
+    let state = try #require(try RunStore(reading: run).fact(ReviewState.fact))
     for variant in withEachNumberReplaced(state, by: Self.extremes) {
-      try trial.folder.write("a.run/review.json", variant)
+      try RunStore(folder: run).setFact(ReviewState.fact, variant)
       try? await review()
     }
     let store = try RunStore(folder: run)
     let limits = try #require(try store.fact(TeacherLimits.fact))
     for variant in withEachNumberReplaced(limits, by: Self.extremes) {
       try store.setFact(TeacherLimits.fact, variant)
-      _ = try? ReviewBudget(Teacher("http://a/v1"), limit: nil, drawn: 0, store)
+      _ = try? ReviewSampling(Teacher("http://a/v1"), limit: nil, drawn: 0, store)
     }
   }
 

@@ -1,3 +1,4 @@
+import ComdDistillation
 import ComdDomain
 import ComdFormats
 import ArgumentParser
@@ -153,7 +154,7 @@ struct LabelTests {
     }
     defer { person.cancel() }
     let summary = try await labeling.label(
-      trainingOn: .tasks(1), predictingOn: .thisProcess, threads: 1)
+      on: .tasks(1), predictingOn: .thisProcess, threads: 1)
     #expect(summary.isCertified)
     #expect(summary.text(out: "", teacher: Teacher("human")).contains("the accuracy is at least"))
     #expect(
@@ -293,17 +294,62 @@ struct LabelTests {
     try trial.folder.write("a.run/label/teacher.jsonl", "")
     _ = try await label()
     #expect(try trial.summary("a.run").certificates[0].unanswered == 0)
-    let asked = try trial.lines("a.run/label/asked.jsonl")
-    #expect(asked.count >= failures.count && asked.allSatisfy { $0["answer"] == nil })
-
-    let otherLedger = try Ledger(file: trial.folder.path("other.ledger"))
-    let task = try #require(try TaskCard.read(inModel: trial.folder.path("a.run/student"))).task
-    #expect(throws: ComdError.self) {
-      try AskedImages(in: trial.folder.path("a.run/label"), task: task, ledger: otherLedger)
-    }
+    #expect(try trial.lines("a.run/label/teacher.jsonl").isEmpty)
 
     try trial.folder.write("labels.csv", "image,label\n\(name),no\n")
     #expect(try await label(status: 1).contains("other labels"))
+  }
+
+  @Test(
+    "needs no teacher for a finished call, gives its answers to the next run, and keeps its own")
+  func finished() async throws {
+    let (trial, server) = try await (TaskTrial(images: 300), unlearnable())
+    defer { server.close() }
+    let options = ["--teacher-model", "m", "--iterations", "1", "--max-teacher-requests", "1000"]
+    func run(_ command: String, _ more: String..., status: Int32 = 0) async throws -> String {
+      try await trial.comd(
+        command, "--teacher", server.url, "--images", trial.images, "--student",
+        TaskTrial.models + "/teacher:48:2", "--prompt", "is there a circle ?", "--choices",
+        "yes,no",
+        "--selection", "margin", more: options + more, status: status
+      ).log
+    }
+    let first = trial.folder.path("a.run")
+    _ = try await run("label", "--out", trial.folder.path("a.jsonl"))
+    let (output, sent) = (try trial.text("a.jsonl"), server.requests.count)
+    _ = try await run("label", "--out", trial.folder.path("a.jsonl"))
+    #expect(try trial.text("a.jsonl") == output && server.requests.count == sent)
+
+    let asked = try RunStore(reading: first).results(of: .certificateAnswers)
+    _ = try await run("label", "--out", trial.folder.path("b.jsonl"), "--results-from", first)
+    // Each start shows the endpoint one image, to check it.
+    #expect(!asked.isEmpty && server.questions.count - Set(server.questions).count <= 1)
+
+    #expect(try await run("run", "--dir", first, status: 1).contains("another command"))
+  }
+
+  @Test("retries a failed request in one later call, if the target is not met without it")
+  func failedRequests() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let failing = Mutex<Set<Int>>([0, 1])
+    let server = try ScriptedServer { _, body in
+      let image = body.firstMatch(of: /base64,[^"]+/)?.output ?? ""
+      let key = image.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
+      let fails = !image.isEmpty && failing.withLock { $0.contains(key % 20) }
+      return fails ? .json("{}", status: 400) : .json(completion(key % 7 == 0 ? "yes" : "no"))
+    }
+    defer { server.close() }
+    func unanswered() async throws -> Int {
+      try await trial.label(
+        "a.jsonl", "--teacher-model", "m", "--agreement", "0.99", teacher: server.url)
+      return try trial.lines("a.run/label/teacher.jsonl").count
+    }
+    let first = try await unanswered()
+    failing.withLock { $0 = [0] }
+    let second = try await unanswered()
+    #expect(0 < second && second < first)
+    let sent = server.requests.count
+    #expect(try await unanswered() == second && server.requests.count == sent)
   }
 
   @Test("does not take its run's files for images if it writes into their folder")

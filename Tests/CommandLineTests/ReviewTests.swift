@@ -73,7 +73,8 @@ struct ReviewTests {
     let result = await session.result
     session.close()
     // A new session finds the same, although it has to read the teacher's answers from the ledger.
-    #expect(try !trial.text("a.run/review.json").contains(#""teacher":"#))
+    let saved = try #require(try RunStore(reading: run).fact("review_state"))
+    #expect(!saved.contains(#""teacher":"#))
     let reopened = try ReviewSession(run: run, Reporter { _ in })
     #expect(await reopened.result == result)
     reopened.close()

@@ -134,8 +134,8 @@ struct TeacherIdentityTests {
     var limits = try TeacherLimits(of: store)
     limits.maxRequests = allowed + 20
     try store.setValue(TeacherLimits.fact, limits)
-    #expect(try ReviewBudget(Teacher(moved.url), limit: nil, drawn: 0, store).images == 12)
-    #expect(try ReviewBudget(Teacher(moved.url), limit: 100, drawn: 30, store).images == 70)
+    #expect(try ReviewSampling(Teacher(moved.url), limit: nil, drawn: 0, store).images == 12)
+    #expect(try ReviewSampling(Teacher(moved.url), limit: 100, drawn: 30, store).images == 70)
     store.close()
 
     // Nobody opens the page.

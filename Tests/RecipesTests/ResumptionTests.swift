@@ -24,7 +24,7 @@ enum Scenario: CaseIterable, Sendable {
   /// The classifier's encoder is fine-tuned in each iteration.
   case taskWithClassifier
   case activeLearning
-  /// The run that trains the student of `comd label`.
+  /// From the first request to the certificate.
   case labeling
 
   func inputs() throws -> TinyInputs {
@@ -60,7 +60,7 @@ enum Scenario: CaseIterable, Sendable {
         method: "iterations: 3, selection: margin")
     case .labeling:
       try TinyInputs(
-        images: 360, isClassifier: true, task: "max_teacher_requests: 1000, agreement: 0.997",
+        images: 360, isClassifier: true, task: "max_teacher_requests: 1000",
         method: "iterations: 3, selection: margin")
     }
   }
@@ -74,12 +74,18 @@ enum Scenario: CaseIterable, Sendable {
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
-    case .labeling: ["answering", "probing"]
+    case .labeling: ["answering", "probing", "certifying"]
     }
   }
 
+  func run(_ inputs: TinyInputs, seed: UInt64) throws -> MemoryRun {
+    let run = try MemoryRun(inputs, workers(seed: seed))
+    if self == .labeling { run.labeling = (ScriptedFolder(images: 360), agreement: 0.99) }
+    return run
+  }
+
   /// Some jobs of most arrays are quarantined.
-  func workers(seed: UInt64) -> Workers {
+  private func workers(seed: UInt64) -> Workers {
     let unreadable = TinyInputs.image(40)
     let reply: @Sendable (Job) -> GenerationResult? = { job in
       let isUnreadable = job.request.image == unreadable
@@ -105,7 +111,7 @@ private struct Reference {
   init(_ scenario: Scenario) async throws {
     self.scenario = scenario
     inputs = try scenario.inputs()
-    let run = try MemoryRun(inputs, scenario.workers(seed: 1))
+    let run = try scenario.run(inputs, seed: 1)
     outcome = try await run.finish()
     events = run.events
   }
@@ -115,7 +121,7 @@ private struct Reference {
     if scenario == .bootstrapping {
       try FileManager.default.removeItem(atPath: inputs.settings.data.instructions)
     }
-    return try MemoryRun(inputs, scenario.workers(seed: seed))
+    return try scenario.run(inputs, seed: seed)
   }
 
   /// Expects that a run has created, computed and trained the same as this one, and all of it once.
@@ -131,10 +137,16 @@ private struct Reference {
 extension History.Events {
   fileprivate var computedAddresses: [Digest] { computed.map(\.job.address) }
 
-  /// The requests that a sound worker has been given although it had answered or failed at them.
+  /// The requests that a sound worker has been given although it had answered or failed at them. A
+  /// certificate may try once more where the teacher has failed at a training image.
   fileprivate var repeated: [JobLabel] {
+    let isCertified = phases.contains(.certifying)
+    let jobs = computed.map(\.job).filter { job in
+      let hasFailed = job.label.index == 3 || job.request.image == TinyInputs.image(40)
+      return !(isCertified && job.label.array == .imageAnswers && hasFailed)
+    }
     var seen: Set<Digest> = []
-    return computed.filter { !seen.insert($0.job.address).inserted }.map(\.job.label)
+    return jobs.filter { !seen.insert($0.address).inserted }.map(\.label)
   }
 }
 
@@ -146,6 +158,8 @@ struct ResumptionTests {
     #expect(reference.outcome.ends(with: .allIterations), "\(reference.outcome.completion ?? "")")
     #expect(Set(reference.events.computed.map(\.phase.kind)) == Set(scenario.phasesWithJobs))
     #expect(reference.events.repeated == [])
+    let isCertified = reference.outcome.labels?.certificates.map { $0.isMet && $0.drawn > 0 }
+    #expect(isCertified == (scenario == .labeling ? [true] : nil))
     #expect(reference.events.phases.contains(.augmenting(0)) == (scenario == .lists))
     for (seed, window) in [(2, 3), (3, 4_096)] as [(UInt64, Int)] {
       let run = try reference.anotherRun(seed: seed)
@@ -155,10 +169,7 @@ struct ResumptionTests {
     }
   }
 
-  /// `budget` does the same for labeling.
-  @Test(
-    "repeats nothing if it is killed after every write",
-    arguments: Scenario.allCases.filter { $0 != .labeling })
+  @Test("repeats nothing if it is killed after every write", arguments: Scenario.allCases)
   func interrupted(scenario: Scenario) async throws {
     let reference = try await Reference(scenario)
     let run = try reference.anotherRun(seed: 4)
@@ -226,13 +237,15 @@ struct ResumptionTests {
     let ample = try #require(reference.inputs.settings.task).maxTeacherRequests
     let usedUp = reference.outcome.trainingImages.count { $0.iteration == 1 }
 
-    // It is killed after every write. Only the starts that plan or select have an ample budget.
+    // It is killed after every write. Only the starts that plan, select or certify have an ample
+    // budget.
     let run = try reference.anotherRun(seed: 7)
     let outcome = try await run.finish(killedAfter: 1) { store in
       let phase = try store.phase()
       let isSelecting = try phase == .probing(phase.iteration ?? 0) && !store.hasSelected(in: phase)
+      let isCertifying = [.predicting, .certifying, .finished].contains(phase)
       run.settings.task?.maxTeacherRequests =
-        try isSelecting || !store.hasFixedInputs() ? ample : usedUp
+        try isSelecting || isCertifying || !store.hasFixedInputs() ? ample : usedUp
     }
     #expect(outcome.differences(from: reference.outcome) == [])
     reference.expectSameWork(run)

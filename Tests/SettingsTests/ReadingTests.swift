@@ -42,18 +42,6 @@ struct ReadingTests {
     #expect(problems(text).allSatisfy { $0.description.contains("comd model convert") })
   }
 
-  @Test("with a task's `agreement` has the goal of labeling, also when it is written again")
-  func goal() throws {
-    func read(_ keys: String) throws -> RunSettings {
-      let text = "models: { teacher: { path: t } }\ndata: { images: i }\ntask: { \(keys) }"
-      return try RunSettings.parse(text, file: "/a.yaml")
-    }
-    #expect(try read("prompt: Why?, target: 0.8").task?.goal == .student)
-    let labeling = try read("prompt: Why?, agreement: 0.8")
-    #expect(labeling.task?.goal == .labeling(agreement: 0.8))
-    #expect(try RunSettings.parse(labeling.redacted, file: "/a.yaml").task == labeling.task)
-  }
-
   @Test("that is minimal has the paper's defaults")
   func defaults() throws {
     let settings = try RunSettings.parse(least, file: "/there/cluster.yaml")

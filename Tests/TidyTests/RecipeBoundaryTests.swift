@@ -25,6 +25,21 @@ struct RecipeBoundaryTests {
     #expect(lines[start...end].count { !isComment($0) } <= 80)
   }
 
+  @Test("lets no code outside of labeling's own files name it, or ask whether a run is labeling")
+  func labeling() throws {
+    let own = [
+      "Sources/Recipes/Labeling", "Sources/Method/Tasks/Certification/", "Sources/Comd/Label/",
+      "Sources/CommandLine/Commands/Data/Label.swift",
+    ]
+    let pattern = /\w*Labeling\w*|\.labeling\b|LabelSummary|\.goal\b|"comd label"/
+    for file in try TidyTests.files("Sources", endings: [".swift"])
+    where !own.contains(where: file.path.hasPrefix) {
+      for (number, line) in file.lines.enumerated() where !isComment(line) {
+        if line.contains(pattern) { Issue.record("\(file.path):\(number + 1): \(line)") }
+      }
+    }
+  }
+
   @Test("keeps the modules of the methods out of the coordinator")
   func imports() {
     let methods: Set<Substring> = [

@@ -20,7 +20,7 @@ public import ComdTasks
 ///   - recall: for rare choices, the fraction of their images that has to be found.
 ///   - folder: the run's folder; nil for one beside `output` whose name ends in `.run`.
 ///   - resultsFrom: the folder of another run, whose answers are reused.
-///   - workers: for training. The labels do not depend on their number.
+///   - workers: for training, and for a local teacher. The labels do not depend on their number.
 ///   - threads: for all workers together.
 /// - Returns: the certificates and the cost. If the budget or the request limit runs out, the
 ///   student labels the remaining images, and `isCertified` may be false.
@@ -46,6 +46,6 @@ public func label(
     }
     try labeling.run.requireModelAsTeacher()
     return try await labeling.label(
-      trainingOn: .tasks(workers), predictingOn: .thisProcess, threads: threads)
+      on: .tasks(workers), predictingOn: .thisProcess, threads: threads)
   }
 }

@@ -89,6 +89,19 @@ public struct LabelSummary: Codable, Sendable {
     return sentences
   }
 
+  /// The outcome with which the run's report page begins.
+  var reportLead: ReportLead {
+    ReportLead(
+      headline: isCertified
+        ? "The folder is labeled, and the labels reach the target."
+        : "The folder is labeled, but the target is not certified.",
+      findings: findings(out: "The output"),
+      chartTitle: "Images by answer, the most frequent first",
+      bars: classesByFrequency.prefix(Overview.rowsMax).map { name, counts in
+        ReportLead.Bar(name: name, count: UInt32(clamping: counts.images))
+      })
+  }
+
   /// - Parameter out: the name of the output.
   func findings(out: String) -> [String] {
     ["\(out) has answers for \(grouped(images)) images: \(sourcesText)."] + certificateSentences
@@ -150,7 +163,7 @@ public struct LabelSummary: Codable, Sendable {
       + "retries.\(spent) Asking about every image would take \(grouped(images))\(forAll)."
   }
 
-  var classesByFrequency: [(key: String, value: Class)] {
+  private var classesByFrequency: [(key: String, value: Class)] {
     classes.sorted { first, second in
       if first.value.images == second.value.images { return first.key < second.key }
       return first.value.images > second.value.images

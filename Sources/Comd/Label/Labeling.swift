@@ -1,129 +1,115 @@
 import ComdCoordinatorRuntime
 import ComdDomain
-import Foundation
+import ComdLocations
 import ComdRecipes
 import ComdSettings
-import ComdStore
-import ComdTasks
+package import ComdTasks
+import Foundation
 
-/// Answers a task for every image of a folder, at a certified agreement with the teacher and with
-/// few requests to it. Both `comd label` and the library's `label` call it.
-///
-/// `Labeling+Setup.swift` checks the options, and `LabelFolder` lists the files that keep the
-/// progress. `FolderCertification` decides what the teacher is asked.
+/// A run of `LabelingRecipe`. Both `comd label` and the library's `label` start it here.
 package struct Labeling: Sendable {
   package let run: Run
-  let teacher: Teacher
   let targets: CertificateTargets
   let out: AnswerOutput
 
-  /// Trains a student, predicts the folder with it, certifies its answers, and writes the file.
+  /// Checks the options, creates or opens the run, and downloads its models. It blocks.
   ///
-  /// Each step is deterministic and keeps what it has paid for, so the same call resumes it.
+  /// - Parameter folder: see `runFolder`.
+  package init(
+    _ options: RunOptions, targets: CertificateTargets, folder: String, resultsFrom: String?,
+    out: String, format: OutputFormat? = nil, _ reporter: Reporter
+  ) throws {
+    try Self.requireValid(targets, for: options)
+    self.out = try AnswerOutput(
+      out, OutputFormat(format, out: out), of: .label, images: ImageInputs(folder: options.images),
+      choices: options.choices)
+    self.targets = targets
+    var options = options
+    options.defaults = RunOptions.Defaults(
+      maxTeacherRequests: TaskSettings.maxTeacherRequestsRange.upperBound,
+      classifierIterations: LabelingPlan.iterations, resumesFromConfig: false)
+    run = try Run(.options(options), folder: folder, resultsFrom: resultsFrom, reporter)
+  }
+
+  /// Runs to the end. The same call resumes the run, or brings its output up to date.
   ///
-  /// - Parameter threads: for all workers together.
+  /// - Parameters:
+  ///   - workers: they train the student, and run a local teacher.
+  ///   - threads: for all workers together.
   package func label(
-    trainingOn workers: LocalCluster.Workers, predictingOn placement: PredictionPlan.Placement,
-    threads: Int
+    on workers: LocalCluster.Workers, predictingOn placement: PredictionPlan.Placement, threads: Int
   ) async throws -> LabelSummary {
-    // 1. A task's run trains the student. A classifier selects its own training images.
-    if hasStudent {
-      run.reporter.info("reusing the student and the teacher's answers in \(run.folder)")
-    } else {
-      let threadsPerWorker = Run.threadsPerWorker(threads, workers: workers.count)
-      _ = try await run.start(workers, threads: threadsPerWorker)
+    let folder = LabeledFolder(self, predictingOn: placement, threads: threads)
+    var run = configuredRun(for: folder)
+    if case .cluster = placement {
+      // The usual ports are left to the cluster's workers.
+      run.settings.coordinator.control.port = 0
+      run.settings.coordinator.bulk.port = 0
     }
-
-    // 2. The frozen student predicts the whole folder, as in `comd predict`.
-    let inference = InferenceOptions(threads: threads)
-    let skipped = try await predictFolder(on: placement, inference)
-
-    // 3. The teacher replaces the student's most likely errors, and checks a random sample.
-    let store = try RunStore(folder: run.folder)
-    defer { store.close() }
-    defer { refreshReport(of: store, run.reporter) }
-    let state = try LabelingState(of: run, student: student, store: store)
-    let certification = try await certify(state, inference)
-
-    // 4. Each image gets a person's label, or else the teacher's answer, or else the student's.
-    return try writeOutput(of: certification, state, skipped: skipped)
-  }
-
-  private var images: String { run.settings.data.images }
-
-  private var student: String { run.folder + "/student" }
-
-  private var files: LabelFolder { LabelFolder(ofRun: run.folder) }
-
-  /// Whether an earlier call has finished step 1.
-  var hasStudent: Bool {
-    (try? RunAnswers.read(from: RunStore(reading: run.folder))) != nil
-      && FileManager.default.fileExists(atPath: student + "/" + TaskCard.fileName)
-  }
-
-  /// Step 2, which predicts only the images that an earlier call has not.
-  private func predictFolder(on placement: PredictionPlan.Placement, _ inference: InferenceOptions)
-    async throws -> SkippedFiles
-  {
-    var plan = try PredictionPlan(student: student, options: inference, fallback: nil, run.reporter)
-    plan.keepsInvalid = true
-    plan.deletedImages = .removeLines
-    // Images that were added since the last call get their own certificate, so they are checked by
-    // themselves.
-    plan.refusesBlankImages = run.settings.task?.imageOptions.allowsBlankImages != true
-    return try await plan.predict(
-      ImageInputs(folder: images), to: files.studentAnswers, isIntermediate: true, on: placement)
-  }
-
-  /// Step 3, which ends when the certificates hold or a limit is reached.
-  private func certify(_ state: LabelingState, _ inference: InferenceOptions) async throws
-    -> FolderCertification
-  {
-    var certification = try state.certification(for: targets, run.reporter)
-
-    // If a call that has finished is repeated, the teacher need not even be reachable.
-    let isDone = try await certification.certifyWithoutRequests(save: files.saveHistory)
-    // Requests that failed in an earlier call are retried, unless the targets are met without them.
-    let isMet = isDone && certification.certificates.allSatisfy(\.isMet)
-    if !isMet, try state.asked.forgetFailedRequests() { return try await certify(state, inference) }
-    if isDone {
-      run.reporter.info("the certificate needs no further requests")
-      return certification
-    }
-
-    let connection = try connectToTeacher(state, inference)
-    let certifyingTeacher = CertifyingTeacher(
-      model: connection.model, images: images, lines: state.studentLines, asked: state.asked,
-      isHuman: run.humanTeacher != nil, reporter: run.reporter)
-    return try await connection.watching(run.reporter) { [certification] in
-      try await certifyingTeacher.complete(certification, save: files.saveHistory)
-    }
-  }
-
-  private func connectToTeacher(_ state: LabelingState, _ inference: InferenceOptions) throws
-    -> TeacherConnection
-  {
-    if let person = run.humanTeacher, let digest = run.settings.endpoints[.teacher]?.digest {
-      return TeacherConnection(person, digest: digest, for: state.task, state.budget)
-    }
-    return try TeacherConnection(
-      teacher, for: state.task, state.card, state.budget, on: inference.compute(), run.reporter)
-  }
-
-  /// Step 4, which replaces the output as a whole.
-  private func writeOutput(
-    of certification: FolderCertification, _ state: LabelingState, skipped: SkippedFiles
-  ) throws -> LabelSummary {
-    var summary = LabelSummary(
-      certificates: certification.certificates, skipped: skipped, student: student)
-    if run.humanTeacher != nil { summary.hasHumanTeacher = true }
-    let output = LabelOutput(
-      certification: certification, lines: state.studentLines, task: state.task,
-      rejected: state.review.rejectedImages,
-      teacherSource: run.humanTeacher == nil ? .teacher : .human)
-    try out.replace(run.reporter) { try output.write(counting: &summary, $0) }
-    try state.addCosts(to: &summary)
-    try files.saveSummary(summary)
+    _ = try await run.start(workers, threads: Run.threadsPerWorker(threads, workers: workers.count))
+    guard let summary = folder.summary else { preconditionFailure("the recipe writes the output") }
     return summary
+  }
+
+  /// See `Run.preview`.
+  package func preview() async throws -> (findings: any Encodable & Sendable, text: String) {
+    try await configuredRun(for: LabeledFolder(self, predictingOn: .thisProcess, threads: 1))
+      .preview()
+  }
+
+  private func configuredRun(for folder: LabeledFolder) -> Run {
+    var labeling = run
+    labeling.makeRecipe = { [targets] settings in
+      LabelingRecipe(settings, targets: targets) { try await folder.predict(with: $0, $1) }
+    }
+    return labeling
+  }
+
+  /// The run's folder: the one that the user has named, or else one beside the output.
+  ///
+  /// - Throws: `invalidInput` if the run's own images would be taken for the user's.
+  package static func runFolder(named: String?, images: String, out: String) throws -> String {
+    let folder = named ?? defaultRunFolder(beside: out, images: images)
+    if isListed(absolutePath(folder), among: images) {
+      throw ComdError.invalidInput("--dir is inside of --images: name another folder")
+    }
+    if (absolutePath(folder) + "/").hasPrefix(absolutePath(out) + "/") {
+      throw ComdError.invalidInput("the run's folder is inside of --out: name another with --dir")
+    }
+    return folder
+  }
+
+  /// For `answers.jsonl` this is `answers.run`, or the hidden `.answers.run` among the images.
+  private static func defaultRunFolder(beside out: String, images: String) -> String {
+    func runFolder(of file: String) -> String { (file as NSString).deletingPathExtension + ".run" }
+    let path = runFolder(of: absolutePath(out))
+    guard isListed(path, among: images) else { return runFolder(of: out) }
+    return (path as NSString).deletingLastPathComponent + "/." + lastPart(of: path)
+  }
+
+  /// Whether the listing of the images would enter a folder. It skips only hidden ones.
+  ///
+  /// - Parameter folder: an absolute path, which need not exist yet.
+  private static func isListed(_ folder: String, among images: String) -> Bool {
+    let parent = resolved((folder as NSString).deletingLastPathComponent + "/.")
+    let path = parent + "/" + lastPart(of: folder)
+    let root = resolved(images)
+    let isHidden = path.dropFirst(root.count).contains("/.")
+    return path.hasPrefix(root + "/") && !isHidden
+  }
+
+  private static func requireValid(_ targets: CertificateTargets, for options: RunOptions) throws {
+    guard options.prompt != nil else { throw ComdError.invalidInput("labeling needs a --prompt") }
+    guard options.target == nil else {
+      throw ComdError.invalidInput("--target is for a run's verdict; to label, pass --agreement")
+    }
+    let fractions = [targets.agreement] + targets.recall.values
+    guard fractions.allSatisfy(TaskSettings.agreementRange.contains) else {
+      throw ComdError.invalidInput("--agreement and --recall take fractions from 0.01 to 0.9999")
+    }
+    let choices = options.choices ?? []
+    if let unknown = targets.recallClasses.first(where: { !choices.contains($0) }) {
+      throw ComdError.invalidInput("--recall: '\(unknown)' is not one of --choices")
+    }
   }
 }

@@ -4,6 +4,7 @@ import ComdExecutors
 import Foundation
 import ComdJSON
 import ComdLocations
+import ComdRecipes
 import ComdTasks
 
 /// An output in which the image `NAME` with the answer `CLASS` is the link or copy `CLASS/NAME`.

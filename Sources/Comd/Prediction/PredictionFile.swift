@@ -3,7 +3,6 @@ import ComdExecutors
 import Foundation
 import ComdJSON
 import ComdRecipes
-import ComdTasks
 
 /// The output of `comd predict`, which is appended to, so that an interrupted command can resume.
 ///
@@ -189,6 +188,4 @@ extension Digest {
   /// As files of answers have it: enough to notice that an image has changed.
   var abbreviated: String { String(hex.prefix(16)) }
   var json: JSONValue { .string(abbreviated) }
-  /// The bytes of `abbreviated` as a number.
-  var contentID: ContentID { bytes.prefix(8).reduce(0) { $0 << 8 | ContentID($1) } }
 }

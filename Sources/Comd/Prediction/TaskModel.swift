@@ -13,8 +13,6 @@ actor TaskModel {
   struct Attempt: Sendable {
     var request: GenerationRequest
     var reply: GenerationResult
-    /// The model's bias toward each choice, if the answer was corrected for it.
-    var prior: [Double]?
     /// Nil if the reply is not of the task's type.
     var answer: TaskAnswer?
   }
@@ -61,16 +59,14 @@ actor TaskModel {
   }
 
   /// Like `answer`, but the answer is nil if the reply is not of the task's type.
-  ///
-  /// - Parameter repetition: the request's seed. With a new one, a stored reply is not reused.
-  nonisolated func attempt(_ image: InputImage, repetition: Int = 0) async throws -> Attempt {
-    let request = request(about: image, seed: UInt64(repetition))
+  nonisolated func attempt(_ image: InputImage) async throws -> Attempt {
+    let request = request(about: image)
     let reply = try await send(request, about: image)
     // Without probabilities there is nothing to correct, and calibration would be paid for in vain.
     let prior = reply.choiceLogprobs.isEmpty ? nil : try await prior()
     let answer = task.answer(in: reply, prior: prior)
     if answer != nil, reply.choiceLogprobs.isEmpty { await warnOfMissingProbabilities() }
-    return Attempt(request: request, reply: reply, prior: prior, answer: answer)
+    return Attempt(request: request, reply: reply, answer: answer)
   }
 
   /// Measures a local model's bias, so that its progress is not mixed with that of the answers.
@@ -119,10 +115,8 @@ actor TaskModel {
     }
   }
 
-  private nonisolated func request(about image: InputImage, seed: UInt64) -> GenerationRequest {
-    var request = prompt.request(about: image.digest, to: identity)
-    request.sampling.seed = seed
-    return request
+  private nonisolated func request(about image: InputImage) -> GenerationRequest {
+    prompt.request(about: image.digest, to: identity)
   }
 
   private nonisolated func send(_ request: GenerationRequest, about image: InputImage) async throws
@@ -142,7 +136,7 @@ actor TaskModel {
     let logprobs = try await reporter.map(numbers, "calibrating", unit: "images") { [self] number in
       let image = InputImage(priorImage(number).png(), name: "a calibration image")
       do {
-        return try await send(request(about: image, seed: 0), about: image).choiceLogprobs
+        return try await send(request(about: image), about: image).choiceLogprobs
       } catch ComdError.unanswered(let reason) {
         reporter.warning("no answer about \(reason)")
         return []

@@ -13,7 +13,8 @@ import ComdStore
 import ComdTasks
 import ComdTransformer
 
-/// A student's teacher behind a ledger, which is asked as it was in the student's run.
+/// A student's teacher behind a ledger, for a review or a fallback, which have no coordinator. Its
+/// requests are those of the student's run, so each finds the other's answers in a shared ledger.
 struct TeacherConnection: Sendable {
   let model: TaskModel
   let ledger: LedgerBackend
@@ -34,12 +35,10 @@ struct TeacherConnection: Sendable {
     let resolutionInRun: TaskSettings.Resolution =
       card.teacherResolution.map { .pixels($0) } ?? .original
     teacher.resolution = teacher.resolution ?? resolutionInRun
-    let identity: Digest
     let prompt: TaskPrompt
     let backend: any Backend
     if var endpoint = try teacher.endpoint(for: task, mayBeAway: mayBeAway) {
       endpoint.pixelMapping = card.pixelMapping
-      identity = endpoint.digest
       prompt = task.prompt(in: .messages, .f32)
       digest = endpoint.digest
       try Self.compare(digest, named: endpoint.model, with: card, budget.ledger, reporter)
@@ -52,24 +51,13 @@ struct TeacherConnection: Sendable {
       digest = try ModelManifest(ofModelAt: path).digest
       try Self.compare(digest, named: teacher.model, with: card, budget.ledger, reporter)
       let precision = defaultPrecision(ofModel: path, allows8Bit: true)
-      identity = try Digest(ofModelAt: path)
       prompt = try task.prompt(forModel: path, precision)
       backend = try LocalBackend(loading: path, precision, on: compute)
     }
     ledger = budget.backend(backend, as: .teacher)
     client = backend as? ChatClient
     model = TaskModel(
-      task, prompt, identity: identity, on: ledger, calibrates: card.teacherCalibration, reporter)
-  }
-
-  /// - Parameter digest: the person's identity in the run's requests.
-  init(_ person: HumanTeacher, digest: Digest, for task: ImageTask, _ budget: Budget) {
-    self.digest = digest
-    ledger = budget.backend(person, as: .teacher)
-    client = nil
-    model = TaskModel(
-      task, task.prompt(in: .messages, .f32), identity: digest, on: ledger, calibrates: false,
-      .silent)
+      task, prompt, identity: digest, on: ledger, calibrates: card.teacherCalibration, reporter)
   }
 
   /// Compares a model with the student's teacher.

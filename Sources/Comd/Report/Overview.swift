@@ -31,8 +31,7 @@ struct Overview {
 }
 
 extension Verdict {
-  /// - Parameter labeling: the result of `comd label`, which is then the outcome of the run.
-  func overview(labeling: LabelSummary?, image: (Digest) -> [UInt8]?) -> Overview {
+  func overview(lead: ReportLead?, image: (Digest) -> [UInt8]?) -> Overview {
     let cards = (examples ?? []).prefix(6).map { example in
       let answers = [
         ("teacher", Optional(shortened(example.teacher))),
@@ -42,13 +41,12 @@ extension Verdict {
     }
     let gallery = Overview.gallery(
       "Examples from the \(hasValidationSet ? "validation" : "training") set", cards)
-    guard let labeling else {
+    guard let lead else {
       return Overview(
         headline: headline, findings: reasons, chart: agreementChart, examples: gallery)
     }
     return Overview(
-      headline: labeling.headline, findings: labeling.findings(out: "The output"),
-      chart: labeling.classChart, examples: gallery)
+      headline: lead.headline, findings: lead.findings, chart: lead.chart, examples: gallery)
   }
 
   /// The total, and the classes or fields with the lowest agreement.
@@ -68,19 +66,25 @@ extension Verdict {
   }
 }
 
-extension LabelSummary {
-  fileprivate var headline: String {
-    isCertified
-      ? "The folder is labeled, and the labels reach the target."
-      : "The folder is labeled, but the target is not certified."
+/// An outcome that a command has stored for the top of the report page, in place of the verdict.
+struct ReportLead: Codable {
+  struct Bar: Codable {
+    var name: String
+    var count: UInt32
   }
 
-  fileprivate var classChart: String {
-    let shown = classesByFrequency.prefix(Overview.rowsMax)
-    let most = Double(max(1, shown.first?.value.images ?? 0))
-    let rows = shown.map { name, counts in
-      ChartRow(name: name, value: Double(counts.images) / most, label: grouped(counts.images))
+  static let fact = "report_lead"
+
+  var headline: String
+  var findings: [String]
+  var chartTitle: String
+  var bars: [Bar]
+
+  fileprivate var chart: String {
+    let most = Double(max(1, bars.map(\.count).max() ?? 0))
+    let rows = bars.map { bar in
+      ChartRow(name: bar.name, value: Double(bar.count) / most, label: grouped(Int(bar.count)))
     }
-    return rowChart("Images by answer, the most frequent first", rows)
+    return rowChart(chartTitle, rows)
   }
 }

@@ -11,11 +11,11 @@ import ComdTasks
 /// - Parameters:
 ///   - examples: `exampleSections` of the run.
 ///   - manifest: nil if the run has no manifest.
-///   - labeling: nil unless the run has labeled a folder.
+///   - lead: nil if the verdict is the outcome of the run.
 ///   - image: see `Verdict.html`.
 func reportPage(
   _ report: RunReport, examples: String = "", manifest: RunManifest? = nil,
-  labeling: LabelSummary? = nil, image: (Digest) -> [UInt8]? = { _ in nil }
+  lead: ReportLead? = nil, image: (Digest) -> [UInt8]? = { _ in nil }
 ) -> String {
   let results = """
     \(report.instructionVerdict.map { $0.html(image: image) + "<h2>The run</h2>" } ?? "")
@@ -33,7 +33,7 @@ func reportPage(
     <p class="run">Run: \(escaped(report.run))</p>
     <h1>\(escaped(title))</h1>
     \(isLong ? "<details><summary>The whole prompt</summary>\(escaped(task))</details>" : "")
-    \(report.verdict?.html(labeling: labeling, image: image) ?? results)
+    \(report.verdict?.html(lead: lead, image: image) ?? results)
     \(LearningCurve(report)?.html ?? "")
     \(report.judgeTrial.map { "<p>\(escaped(capitalized($0.summary))).</p>" } ?? "")
     \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
@@ -47,7 +47,7 @@ func reportPage(
     \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
     <h2>Versions</h2>
     \(facts(report, manifest))
-    \(manifest?.settings.map { instructionsToRepeat($0, isLabeling: labeling != nil) } ?? "")
+    \(manifest?.settings.map { lead == nil ? instructionsToRepeat($0) : settingsDetails($0) } ?? "")
     """
   return htmlPage(title: title + titleEnd, body)
 }
@@ -82,17 +82,19 @@ package func isReportPage(_ path: String) -> Bool {
   return text.hasPrefix(pageStart) && text.contains(titleEnd + "</title>")
 }
 
-private func instructionsToRepeat(_ settings: String, isLabeling: Bool) -> String {
-  let details = "<details><summary>Settings</summary>\n<pre>\(escaped(settings))</pre></details>"
-  // `comd label` takes no config file.
-  if isLabeling { return details }
-  return """
-    <h2>Reproduce this run</h2>
-    <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
-    run.</p>
-    <pre>comd run --config cluster.yaml --dir runs/again</pre>
-    \(details)
-    """
+private func settingsDetails(_ settings: String) -> String {
+  "<details><summary>Settings</summary>\n<pre>\(escaped(settings))</pre></details>"
+}
+
+/// A config file reproduces the student and its verdict, but no `ReportLead`.
+private func instructionsToRepeat(_ settings: String) -> String {
+  """
+  <h2>Reproduce this run</h2>
+  <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
+  run.</p>
+  <pre>comd run --config cluster.yaml --dir runs/again</pre>
+  \(settingsDetails(settings))
+  """
 }
 
 private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
@@ -227,8 +229,8 @@ package func writeReportPage(_ report: RunReport, runFolder: String, toFile path
   let manifest = RunReport.decoder().decode(
     RunManifest.self, fromFile: RunFolder(path: runFolder).manifest)
   let examples = (try? exampleSections(run)) ?? ""
-  let labeling = LabelFolder(ofRun: runFolder).readSummary()
-  let page = reportPage(report, examples: examples, manifest: manifest, labeling: labeling) {
+  let lead: ReportLead? = try? RunStore(reading: runFolder).value(ReportLead.fact)
+  let page = reportPage(report, examples: examples, manifest: manifest, lead: lead) {
     try? run.image($0.hex, edge: 320)
   }
   try write(Data(page.utf8), toFile: path)

@@ -5,7 +5,7 @@ import Foundation
 import ComdSettings
 package import ComdStore
 
-// `comd label` and `comd review` send requests after the coordinator has written its last report.
+// `comd review` sends requests after the coordinator has written its last report.
 
 /// Brings `report.json` and `report.html` of a finished run up to date with its ledger.
 ///

@@ -6,7 +6,7 @@ extension Verdict {
   /// The first sections of a task's report page.
   ///
   /// - Parameter image: an image of the run as a thumbnail; nil if its file is gone.
-  func html(labeling: LabelSummary? = nil, image: (Digest) -> [UInt8]?) -> String {
+  func html(lead: ReportLead? = nil, image: (Digest) -> [UInt8]?) -> String {
     let cards = disagreements.map {
       imageCard(
         image($0.digest), name: $0.image,
@@ -18,8 +18,8 @@ extension Verdict {
     let verdict = ((hasValidationSet ? [headline] : []) + reasons).joined(separator: " ")
     let changes = advice.map { "<li>\(withCode($0))</li>" }.joined()
     return """
-      \(overview(labeling: labeling, image: image).html)
-      \(labeling == nil ? "" : "<h2>The student alone</h2><p>\(withCode(verdict))</p>")
+      \(overview(lead: lead, image: image).html)
+      \(lead == nil ? "" : "<h2>The student alone</h2><p>\(withCode(verdict))</p>")
       \(advice.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>")
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
       \(htmlTable("Precision and recall of each tag, against the teacher", tagTable()))

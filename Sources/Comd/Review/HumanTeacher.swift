@@ -3,15 +3,16 @@ import ComdCoordinatorRuntime
 package import ComdDomain
 import ComdExecutors
 import ComdFormats
+import ComdLocks
 import ComdSchemas
+import ComdStore
 import ComdTasks
 package import Foundation
 
 /// `--teacher human`: a backend whose requests a person answers in the browser.
 ///
-/// A ledger never changes an answer, so undo has to happen before the run gets it. The backend
-/// therefore holds back the latest answers until the page submits them, which it does when no
-/// question is left. They are saved at once, so a restart loses none.
+/// Undo has to happen before the run uses an answer. The backend therefore holds back the latest
+/// answers until the page submits them, which it does when no question is left.
 package actor HumanTeacher: Backend {
   private let executor = ThreadExecutor(label: "human teacher")
   package nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -60,20 +61,25 @@ package actor HumanTeacher: Backend {
   private let prompt: String
   private let heads: ClassHeads
   private let pixelMapping: PixelMapping
-  private var recent: RecentAnswers
+  /// Nil until the coordinator has opened the run.
+  private nonisolated let answers = Mutex<HumanAnswers?>(nil)
   private var open: [Question] = []
   /// The answers that the run has not got yet, the oldest first.
   private var held: [(question: Question, answer: String)] = []
   private var isFinished = false
 
   /// - Precondition: the task's answers are classes.
-  /// - Throws: `ComdError.failed` if the saved answers are damaged.
-  init(_ task: ImageTask, pixelMapping: PixelMapping, runFolder: String) throws {
+  init(_ task: ImageTask, pixelMapping: PixelMapping) {
     guard let heads = task.heads else { preconditionFailure("a person chooses among classes") }
     prompt = task.prompt
     self.heads = heads
     self.pixelMapping = pixelMapping
-    recent = try RecentAnswers(runFolder: runFolder)
+  }
+
+  /// Has to be called before the first request.
+  nonisolated func keepAnswers(in store: RunStore) throws {
+    let kept = try HumanAnswers(in: store)
+    answers.withLock { $0 = kept }
   }
 
   // MARK: The run's requests
@@ -102,7 +108,6 @@ package actor HumanTeacher: Backend {
   private func ask(_ address: Digest, about image: Digest, showing display: Data) async throws
     -> Reply
   {
-    if let saved = recent.answer(at: address) { return Reply(humanAnswer: saved) }
     try Task.checkCancellation()
     return try await withCheckedThrowingContinuation { reply in
       open.append(Question(address: address, image: image, display: display, reply: reply))
@@ -119,7 +124,7 @@ package actor HumanTeacher: Backend {
 
   private func release(at index: Int) {
     let (question, answer) = held.remove(at: index)
-    question.reply.resume(returning: Reply(humanAnswer: answer))
+    question.reply.resume(returning: Reply(.success(GenerationResult(humanAnswer: answer))))
   }
 
   /// Tells the page that no more questions will come.
@@ -145,7 +150,8 @@ package actor HumanTeacher: Backend {
   var page: Page {
     Page(
       prompt: prompt, fields: heads.heads.map { Page.Field(name: $0.name, classes: $0.labels) },
-      questions: open.prefix(Self.preloadedImages).map(\.image.hex), answered: recent.total,
+      questions: open.prefix(Self.preloadedImages).map(\.image.hex),
+      answered: answers.withLock { $0?.count ?? 0 },
       undoable: held.count, lastAnswer: held.last?.answer, isFinished: isFinished)
   }
 
@@ -162,23 +168,25 @@ package actor HumanTeacher: Backend {
     }
     // Otherwise another tab has answered it.
     guard let index = open.firstIndex(where: { $0.image.hex == decision.id }) else { return }
-    try recent.add(answer, at: open[index].address)
+    let address = open[index].address
+    try answers.withLock { try $0?.add(GenerationResult(humanAnswer: answer), at: address) }
     held.append((open.remove(at: index), answer))
     if held.count > Self.undoableMax { release(at: 0) }
   }
 
   private func undo() throws {
-    guard let last = held.last else {
+    guard let address = held.last?.question.address,
+      try answers.withLock({ try $0?.remove(at: address) }) == true
+    else {
       throw ComdError.invalidInput("There is nothing to undo: the student has all your answers.")
     }
-    try recent.remove(at: last.question.address)
     open.insert(held.removeLast().question, at: 0)
   }
 }
 
-extension Reply {
+extension GenerationResult {
   fileprivate init(humanAnswer text: String) {
-    self.init(.success(GenerationResult(text: text, tokens: [], stop: .stopToken, promptTokens: 0)))
+    self.init(text: text, tokens: [], stop: .stopToken, promptTokens: 0)
   }
 }
 

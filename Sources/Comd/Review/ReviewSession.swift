@@ -38,10 +38,10 @@ package actor ReviewSession {
     var result: [String]
   }
 
-  /// An image that was drawn, and the teacher's attempt if its answer is valid and complete.
+  /// An image that was drawn, and the address of its request if the answer is valid and complete.
   private struct DrawnImage: Sendable {
     var image: RunAnswers.Image
-    var attempt: TaskModel.Attempt?
+    var request: Digest?
   }
 
   private static let imagesPerRound = 8
@@ -143,13 +143,14 @@ package actor ReviewSession {
     case ("state", nil): wantsSuspects = wantsSuspects || amongSuspects
     case ("undo", _?): try change { _ = $0.decisions.popLast() }
     case ("decide", let body?):
-      guard let order = try? JSONDecoder().decode(ReviewOrder.self, from: body), order.isComplete
+      guard let submitted = try? JSONDecoder().decode(SubmittedDecision.self, from: body),
+        submitted.isComplete
       else {
         throw ComdError.invalidInput("expected `id`, and two flags in `right` or `cannotTell`")
       }
       // Otherwise another tab has decided it, or a key was pressed twice.
-      if let image = find(order.id) {
-        let decision = try order.decision(about: image, task)
+      if let image = find(submitted.id) {
+        let decision = try submitted.decision(about: image, task)
         try change { $0.decisions.append(decision) }
       }
     case (_, nil) where name.hasPrefix("image/"):
@@ -183,7 +184,7 @@ package actor ReviewSession {
   private func change(_ edit: (inout ReviewState) -> Void) throws {
     var next = state
     edit(&next)
-    try next.save(in: folder)
+    try next.save(in: store)
     state = next
     isPublished = false
     try write(state.labels(task), toFile: folder + "/review-labels.jsonl")
@@ -237,7 +238,7 @@ package actor ReviewSession {
   /// Until it is cancelled: draws images while the page is open and few disagreements wait, and
   /// publishes the verdict.
   ///
-  /// - Parameter limit: see `ReviewBudget`.
+  /// - Parameter limit: see `ReviewSampling`.
   package func work(teacher: Teacher?, limit: Int?) async throws {
     isPublished = state.decisions.isEmpty && state.drawn.isEmpty
     mayDraw = teacher != nil
@@ -271,13 +272,13 @@ package actor ReviewSession {
   private func draw(from teacher: Teacher, limit: Int?) async throws {
     defer { mayDraw = false }
     defer { refreshReport(of: store, reporter) }
-    let allowed = try ReviewBudget(teacher, limit: limit, drawn: state.drawn.count, store)
+    let allowed = try ReviewSampling(teacher, limit: limit, drawn: state.drawn.count, store)
     let connection = try TeacherConnection(
       allowed.teacher, for: task, card, allowed.budget, on: InferenceOptions().compute(), reporter)
     guard allowed.images > 0 else {
       return reporter.warning(
         "the request limit is used up, so no images are drawn. To allow further ones, pass "
-          + "--max-teacher-requests \(state.drawn.count + ReviewBudget.defaultImages)")
+          + "--max-teacher-requests \(state.drawn.count + ReviewSampling.defaultImages)")
     }
     let candidates = ReviewCandidates(
       run: answers, drawn: state.drawn, reporter: reporter, pixelMapping: card.pixelMapping)
@@ -295,7 +296,6 @@ package actor ReviewSession {
 
   private func draw(_ images: [InputImage], from teacher: TaskModel) async throws {
     let student = try predictor()
-    var referenced = ReferencedAnswers(in: store.ledger, task: task)
     for start in stride(from: 0, to: images.count, by: Self.imagesPerRound) {
       while !needsRound { try await Task.sleep(for: .milliseconds(200)) }
       roundsAllowed -= 1
@@ -303,14 +303,9 @@ package actor ReviewSession {
       let drawn = try await mapConcurrently(round) { image in
         try await self.ask(teacher, and: student, about: image)
       }
-      var references = state.references
-      for one in drawn {
-        guard let attempt = one.attempt else { continue }
-        references[one.image.digest.hex] = try referenced.reference(to: attempt)
-      }
-      try change {
-        $0.drawn += drawn.map(\.image)
-        $0.references = references
+      try change { state in
+        state.drawn += drawn.map(\.image)
+        for one in drawn { state.requests[one.image.digest.hex] = one.request }
       }
     }
   }
@@ -336,7 +331,7 @@ package actor ReviewSession {
         drawn.image.isIncomplete = true
       } else {
         drawn.image.teacher = answer.text
-        drawn.attempt = attempt
+        drawn.request = Digest(of: attempt.request)
       }
       drawn.image.student = try? await student.predict(input).get().answer
       try Task.checkCancellation()

@@ -82,7 +82,7 @@ private struct Preview: Sendable {
     reporter = run.reporter
     self.task = task
     stored = try TaskPreview(
-      settings, runFolder: runFolder, resultsFrom: run.resultsFrom,
+      settings, recipe: run.recipe, runFolder: runFolder, resultsFrom: run.resultsFrom,
       log: reporter.serviceLog("preview"))
   }
 
@@ -153,10 +153,9 @@ private struct Preview: Sendable {
   /// Extrapolates from the preview's requests to those of the whole run.
   private func forecast(_ answers: [Findings.Answer], timing: TeacherTiming) throws -> Findings {
     let split = stored.split
-    // Labeling learns only from its first student how many requests it can save.
-    let requests = settings.isLabeling ? split.images : split.requests
+    let requests = stored.parameters.hasFixedSize ? split.requests : split.images
     var findings = Findings(answers: answers, teacherRequests: requests)
-    findings.studentSeconds = try? TaskForecast(settings, split).studentSeconds()
+    findings.studentSeconds = try? TaskForecast(settings, split, stored.parameters).studentSeconds()
     try findings.extrapolate(timing, stored.budget.ledger, settings)
     return findings
   }
@@ -196,7 +195,8 @@ private struct Preview: Sendable {
     if let corrections = Corrections(count: correctedCount, of: answered.count) {
       lines.append(corrections.sentence + " To use its own answers, pass --no-calibration.")
     }
-    return lines + (findings.secondOpinion?.sentences ?? []) + findings.sentences(settings)
+    return lines + (findings.secondOpinion?.sentences ?? [])
+      + findings.sentences(settings, hasFixedSize: stored.parameters.hasFixedSize)
   }
 
   private func isCorrect(_ row: Findings.Answer) -> Bool {

@@ -62,23 +62,23 @@ struct PreviewFindings: Encodable {
   }
 
   /// The forecast for the teacher, and that for the student if there is one.
-  func sentences(_ settings: RunSettings) -> [String] {
-    var lines = [teacherSentence(settings)]
-    if settings.isLabeling {
-      lines.append("Labeling usually takes far fewer requests, and soon estimates how many.")
+  func sentences(_ settings: RunSettings, hasFixedSize: Bool = true) -> [String] {
+    var lines = [teacherSentence(hasFixedSize: hasFixedSize)]
+    if !hasFixedSize {
+      lines.append("The run usually takes far fewer requests, and soon estimates how many.")
     } else if let teacherCost, let budget = settings.budget, teacherCost > budget {
       lines.append("That is over the budget: raise it, or lower --max-teacher-requests.")
     }
     if let studentSeconds {
-      let work = settings.isLabeling ? "Training and running" : "Training"
+      let work = !hasFixedSize ? "Training and running" : "Training"
       lines.append("\(work) the student takes roughly \(clock(studentSeconds)) on this machine.")
     }
     return lines
   }
 
-  private func teacherSentence(_ settings: RunSettings) -> String {
+  private func teacherSentence(hasFixedSize: Bool) -> String {
     var text =
-      settings.isLabeling
+      !hasFixedSize
       ? "Asking the teacher about every image would need \(teacherRequests) requests"
       : "The run sends the teacher up to \(teacherRequests) requests"
     if let teacherSeconds { text += ", which take about \(clock(teacherSeconds))" }

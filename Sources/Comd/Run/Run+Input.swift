@@ -20,7 +20,7 @@ extension Run {
 
   private func choosingInput(for task: TaskSettings, _ choice: InputChoice) async throws -> Run {
     let preview = try TaskPreview(
-      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
+      settings, recipe: recipe, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
       log: reporter.serviceLog("coordinator"))
     let examples: InputChoice.Examples
     do {

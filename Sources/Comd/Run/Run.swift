@@ -50,6 +50,9 @@ public struct Run: Sendable {
   package let folder: String
   var resultsFrom: String?
   let reporter: Reporter
+  /// Chooses the recipe, once the settings are final.
+  var makeRecipe: @Sendable (RunSettings) -> any Recipe = { $0.recipe }
+  var recipe: any Recipe { makeRecipe(settings) }
   /// Nil unless a person is the teacher. Whoever starts the run has to serve their page.
   package private(set) var humanTeacher: HumanTeacher?
   /// Nil for a trial run, whose settings exist only in memory.
@@ -115,8 +118,7 @@ public struct Run: Sendable {
     configFile = try ConfigFile(reading: configPath)
     settings = try configured.withModels(of: folder, after: resultsFrom, reporter)
     if settings.hasHumanTeacher, let task = settings.task {
-      humanTeacher = try HumanTeacher(
-        task.definition, pixelMapping: task.pixelMapping, runFolder: folder)
+      humanTeacher = HumanTeacher(task.definition, pixelMapping: task.pixelMapping)
     }
   }
 
@@ -203,7 +205,7 @@ public struct Run: Sendable {
         try await service.run(stop: stop, onListening: $0, onProgress: reporter.onStatus)
       }
     }
-    if case .finished = end, !settings.isLabeling {
+    if case .finished = end {
       reporter.info("finished in \(clock((.now - began) / .seconds(1)))")
     }
     let result = try result(end)
@@ -237,8 +239,10 @@ public struct Run: Sendable {
       settings: settings, runFolder: folder, keysFolder: keys, allowsOtherPorts: allowsOtherPorts,
       log: log
     ) { opened in
-      try DistillationProgram(
-        settings, in: opened, configText: configFile?.text ?? "", resultsFrom: resultsFrom, log: log
+      try humanTeacher?.keepAnswers(in: opened.store)
+      return try DistillationProgram(
+        settings, recipe: recipe, in: opened, configText: configFile?.text ?? "",
+        resultsFrom: resultsFrom, log: log
       ) { encoder in
         try encoder.download(reporter)
       }
@@ -255,8 +259,7 @@ public struct Run: Sendable {
     let page = folder + "/report.html"
     do {
       try writeReportPage(report, runFolder: folder, toFile: page)
-      // Labeling completes the page later.
-      if !settings.isLabeling { reporter.info("report: \(page), as JSON: \(file)") }
+      reporter.info("report: \(page), as JSON: \(file)")
     } catch {
       reporter.warning("report: \(file); the HTML report could not be written: \(error)")
     }

@@ -31,7 +31,7 @@ extension RunOptions {
     let replacement = try RunSettings.parse(configText, file: path, inputs: .mustExist)
     if replacement == saved { return requested }
     if let saved, try !Self.canReplace(saved, with: replacement, at: path, in: folder) {
-      let message = try Self.conflictMessage(saved, requested, at: path, in: folder)
+      let message = try conflictMessage(saved, requested, at: path, in: folder)
       throw ComdError.invalidInput(message)
     }
     try requested.requireEnoughImages()
@@ -89,19 +89,19 @@ extension RunOptions {
   }
 
   /// Names the first differences by their keys in the config file, and says how to go on.
-  private static func conflictMessage(
+  private func conflictMessage(
     _ saved: RunSettings, _ requested: RunSettings, at path: String, in folder: String
   ) throws -> String {
     let old = try settingsByKey(saved.redacted)
     let new = try settingsByKey(requested.redacted)
     let changedKeys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
-    let changes = changedKeys.sorted().prefix(listedChangesMax).map { key in
+    let changes = changedKeys.sorted().prefix(Self.listedChangesMax).map { key in
       "\(key) was \(old[key] ?? "not set"), and is now \(new[key] ?? "not set")"
     }
 
     var message = "\(path) has other settings than these options"
     if !changes.isEmpty { message += " (\(changes.joined(separator: "; ")))" }
-    if requested.isLabeling {
+    if !defaults.resumesFromConfig {
       message += ". To resume it, pass its options"
     } else {
       message += ". To resume the run, pass `--config \(path) --dir \(folder)`"
@@ -126,10 +126,6 @@ extension RunSettings {
     adjusted.task?.maxTeacherRequests = otherTask.maxTeacherRequests
     adjusted.task?.target = otherTask.target
     adjusted.task?.imageOptions.allowsBlankImages = otherTask.imageOptions.allowsBlankImages
-    if isLabeling, other.isLabeling {
-      // Both goals are labeling, so this changes only the required agreement.
-      adjusted.task?.goal = otherTask.goal
-    }
     return adjusted
   }
 }

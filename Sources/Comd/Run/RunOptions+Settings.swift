@@ -57,12 +57,11 @@ extension RunOptions {
   }
 
   private func apply(to task: inout TaskSettings) {
-    task.goal = goal
     task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
     if let maxTeacherRequests {
       task.maxTeacherRequests = maxTeacherRequests
-    } else if case .labeling = goal {
-      task.maxTeacherRequests = TaskSettings.maxTeacherRequestsRange.upperBound
+    } else if let limit = defaults.maxTeacherRequests {
+      task.maxTeacherRequests = limit
     }
     if let resolution { task.resolution = resolution }
     if let resolution = teacher.resolution { task.teacherResolution = resolution }
@@ -279,8 +278,8 @@ extension RunOptions {
     let hasClassifier = settings.classifier != nil
     // --iterations and random selection each override the default.
     let mayDefaultToMargin = iterations == nil && selection != .random
-    if settings.isLabeling, hasClassifier {
-      settings.method.iterations = LabelingPlan.iterations
+    if hasClassifier, let classifierIterations = defaults.classifierIterations {
+      settings.method.iterations = classifierIterations
       settings.method.selection = .margin
     } else if mayDefaultToMargin, hasClassifier, selectionPays(settings, in: folder, saved: saved) {
       settings.method.iterations = Self.selectionIterations

@@ -60,8 +60,17 @@ public struct RunOptions: Hashable, Sendable {
   /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
   public var finetunesEncoder = false
 
-  /// With a prompt: whether the run is that of `comd label`.
-  package var goal = TaskSettings.Goal.student
+  /// The defaults in which a command differs from `comd run`.
+  package struct Defaults: Hashable, Sendable {
+    /// The request limit if the user names none; nil for the usual one.
+    var maxTeacherRequests: Int?
+    /// The iterations of a classifier, which then selects by margin; nil for the usual choice.
+    var classifierIterations: Int?
+    /// Whether `comd run --config` can resume the run.
+    var resumesFromConfig = true
+  }
+
+  package var defaults = Defaults()
 
   /// Without a prompt: a dataset of instructions, or else how many the teacher generates per image.
   public var instructions: String?

@@ -27,6 +27,9 @@ package protocol RunProgram: Sendable {
 
   /// Updates `report.json`, if the run has one.
   func writeReport() throws
+
+  /// Whether a run that has finished may have further jobs when it is started again.
+  var isIncremental: Bool { get }
 }
 
 /// A run's folder, as a coordinator has opened it for its program.
@@ -76,7 +79,7 @@ public struct CoordinatorService: Sendable {
   /// - Parameters:
   ///   - stop: when raised, the open training step is finished and saved, and the run stops.
   ///   - onListening: called with the control and bulk endpoints for workers on this machine; not
-  ///     called if the run is already finished.
+  ///     called if the run has finished for good.
   ///   - onProgress: called about once a second with the run's status.
   public func run(
     stop: Signal = Signal(),
@@ -98,7 +101,7 @@ public struct CoordinatorService: Sendable {
       pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
       keys: URL(filePath: keysFolder).standardizedFileURL.path)
     try JSONEncoder().write(presence, toFile: folder.presence)
-    if try store.phase() != .finished {
+    if try store.phase() != .finished || program.isIncremental {
       onListening(local(control.endpoint), local(bulk.endpoint))
     }
     defer {

@@ -1,7 +1,7 @@
 import ComdCoordinatorCore
 import ComdDomain
-import ComdSettings
-import ComdStore
+package import ComdSettings
+package import ComdStore
 
 /// The request limit of a teacher that is a local model or a person. The ledger counts no requests
 /// to such a teacher, so its jobs are counted instead.
@@ -15,7 +15,7 @@ package struct JobLimit: Sendable {
 
   /// Nil if the ledger enforces the limit, or if the run has none. A run with a limit of 0 plans no
   /// requests about its images, but may still have to calibrate its teacher.
-  init?(_ settings: RunSettings, store: RunStore) throws {
+  package init?(_ settings: RunSettings, store: RunStore) throws {
     guard settings.endpoints[.teacher] == nil || settings.hasHumanTeacher,
       let limit = settings.teacherRequestLimit, limit > 0
     else { return nil }
@@ -23,6 +23,9 @@ package struct JobLimit: Sendable {
     roles = settings.teacherRoles
     admitted = try store.attemptedRequests(of: settings.teacherRoles)
   }
+
+  /// How many more requests the limit allows.
+  package var requestsLeft: Int { max(0, limit - admitted.count) }
 
   var reached: ReachedLimit { .requests(sent: admitted.count, limit: limit) }
 

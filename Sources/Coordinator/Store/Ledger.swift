@@ -164,6 +164,11 @@ public struct Ledger: Sendable {
     }
   }
 
+  /// Stores an answer that has cost nothing. An address keeps its first result.
+  public func keep(_ result: GenerationResult, at address: Digest) throws(StoreError) {
+    try record([.result(address, result, isBilled: false)], as: .teacher) { _ in }
+  }
+
   /// A role is absent until its endpoint has been sent a request.
   public func totals() throws(StoreError) -> [ModelRole: Total] { try read { try $0.totals() } }
 
@@ -248,6 +253,17 @@ public struct Ledger: Sendable {
 
 extension RunStore {
   public var ledger: Ledger { Ledger(self) }
+
+  /// Takes an answer back out of the ledger, unless it is the result of a job.
+  ///
+  /// - Returns: whether it was removed.
+  public func removeUnusedResult(at address: Digest) throws(StoreError) -> Bool {
+    let sql = """
+      DELETE FROM results WHERE address = ?
+      AND NOT EXISTS (SELECT 1 FROM job_states WHERE result = results.id)
+      """
+    return try write { try $0.run(sql, [address]) > 0 }
+  }
 }
 
 extension TokenUsage {

@@ -21,13 +21,13 @@ enum RunEntries {
 
   /// What must not exist when a run is created. It would overwrite these, or take another run's
   /// answers and review for its own.
-  static let reserved = results + transient + ["label", "review.json", "recent-answers.json"]
+  static let reserved = results + transient + ["label"]
 
   /// Patterns for what is created before the run, by `comd init` or from its options, or after it,
   /// by `comd label` and `comd review`.
   private static let ofOtherCommands = [
     "keys", "cluster.yaml", "questions.json", "shrunk-*", "schema-*", "label", "review.csv",
-    "review.json", "review-labels.jsonl", "recent-answers.json",
+    "review-labels.jsonl",
   ]
 
   private static let remaining = [

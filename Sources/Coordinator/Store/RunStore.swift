@@ -260,6 +260,15 @@ public final class RunStore: Sendable {
 /// results, with an address that is too short to be a digest.
 private let isInLedger = "(length(address) = 32)"
 
+extension RunStore {
+  /// Has to be called before a run that has not finished writes `student` and `students`.
+  public func claimStudentFolders() throws(StoreError) {
+    try setFact(ownsStudentFoldersFact, "true")
+  }
+}
+
+private let ownsStudentFoldersFact = "owns_student_folders"
+
 /// The fact that holds the kernel set of imported results.
 private let kernelSetFact = "kernel_set"
 
@@ -292,8 +301,10 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
     guard try db.rows("PRAGMA journal_mode = WAL", [], { try $0.text(0) }) == ["wal"] else {
       throw StoreError.io(path: path, reason: "SQLite cannot use WAL mode here; use a local disk")
     }
-    // A run writes its students only when it ends: until then, a model there is the user's.
-    if try db.phase() != .finished { try requireFree(folder, ["student", "students"]) }
+    // Until a run has written its students, a model there is the user's.
+    if try db.phase() != .finished, try db.fact(ownsStudentFoldersFact) == nil {
+      try requireFree(folder, ["student", "students"])
+    }
     return db
   }
 }

@@ -1,5 +1,5 @@
 /// Why a run has finished.
-public enum Completion: Hashable, Sendable, CustomStringConvertible {
+public enum Completion: Codable, Hashable, Sendable, CustomStringConvertible {
   /// All iterations are done.
   case allIterations
   /// All proposals of the augmentor were rejected, so the next tuning pool is empty.

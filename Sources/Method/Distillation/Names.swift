@@ -10,6 +10,10 @@ extension RunPhase {
   public static let pretraining = RunPhase("pretraining")
   /// The judge is tested on pairs whose better answer is known.
   public static let checkingJudge = RunPhase("judge-check")
+  /// The student answers every image of a folder that is to be labeled.
+  public static let predicting = RunPhase("predicting")
+  /// The teacher replaces the student's most likely errors, and checks a random sample.
+  public static let certifying = RunPhase("certifying")
 
   /// The teacher answers the iteration's new instructions or images.
   public static func answering(_ iteration: Int) -> RunPhase {
@@ -61,6 +65,9 @@ extension JobArray {
   public static let teacherAnswers = JobArray("teacher answers", role: .teacher, unit: .instruction)
   /// The teacher's answers about a task's training images, indexed by the images' numbers.
   public static let imageAnswers = JobArray("answers about images", role: .teacher, unit: .image)
+  /// The teacher's answers for the certificates of a folder, indexed by the images' contents.
+  public static let certificateAnswers = JobArray(
+    "answers for certificates", role: .teacher, unit: .image)
   /// The requests that complete a small validation set, indexed by `AugmentorRequest.index`.
   public static let validationInstructions = JobArray("validation instructions", role: .augmentor)
   /// Indexed by `JudgeTrial.Question.index`.

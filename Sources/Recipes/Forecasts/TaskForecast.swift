@@ -13,10 +13,12 @@ import ComdTransformer
 package struct TaskForecast {
   private let settings: RunSettings
   private let split: TaskSplit
+  private let parameters: TaskParameters
 
-  package init(_ settings: RunSettings, _ split: TaskSplit) {
+  package init(_ settings: RunSettings, _ split: TaskSplit, _ parameters: TaskParameters) {
     self.settings = settings
     self.split = split
+    self.parameters = parameters
   }
 
   /// Roughly how long this machine takes to train and validate the student, in seconds.
@@ -57,11 +59,10 @@ package struct TaskForecast {
     let passes = settings.finetune.trained == .heads ? 0 : TrainingPasses.allWeights
     let perSample = coreSeconds(of: Double(passes) * largest, in: settings.models.student.precision)
 
-    // Labeling decides only as it goes how many iterations it takes: see `LabelingForecast`.
-    let last = settings.isLabeling ? 1 : iterations
+    let last = parameters.hasFixedSize ? iterations : 1
     var phases = [PhaseForecast(.evaluating(0), requests: split.evaluation.count)]
     for iteration in 1...last {
-      let trains = iteration == last || !settings.selectsBeforeTraining
+      let trains = iteration == last || !parameters.selectsBeforeTraining
       let fineTuning = trains ? perSample * trainedSamples(in: iteration) : 0
       phases += [
         answering(iteration),
@@ -95,9 +96,8 @@ package struct TaskForecast {
     return phases + predicting(split.images, secondsEach: perNewImage)
   }
 
-  /// After its run has finished, `comd label` still has to predict the folder.
   private func predicting(_ images: Int, secondsEach: Double) -> [PhaseForecast] {
-    guard settings.isLabeling else { return [] }
-    return [PhaseForecast(.finished, coreSeconds: Double(max(0, images)) * secondsEach)]
+    guard parameters.predictsAllImages else { return [] }
+    return [PhaseForecast(.predicting, coreSeconds: Double(max(0, images)) * secondsEach)]
   }
 }

@@ -55,6 +55,7 @@ extension Preparation {
     for (key, value) in settings.pinnedValues {
       inputs[key] = PinnedInput(.setting(key), digest: Digest(hashing: value.utf8).hex)
     }
+    inputs["command"] = PinnedInput(.command, digest: recipe.command)
     for role in ModelRole.allCases {
       let key = endpointKey(role)
       let digest = settings.endpoints[role]?.digest.hex ?? "none"
@@ -82,6 +83,7 @@ extension Preparation {
     var changedFiles: [String] = []
     for input in changed {
       switch input.subject {
+      case .command: return ["another command than `\(recipe.command)`"]
       case .setting: sections.insert(input.section)
       case .files(let files): changedFiles.append("other \(files.name)")
       }
@@ -97,6 +99,8 @@ private struct PinnedInput {
     /// Its key in `cluster.yaml`, such as `method.seed`.
     case setting(String)
     case files(InputFiles)
+    /// See `Recipe.command`.
+    case command
   }
 
   let subject: Subject
@@ -112,6 +116,7 @@ private struct PinnedInput {
     switch subject {
     case .setting(let key): key
     case .files(let files): files.key
+    case .command: "command"
     }
   }
 
@@ -119,7 +124,7 @@ private struct PinnedInput {
   var section: String {
     let setting =
       switch subject {
-      case .setting(let key): key
+      case .setting, .command: key
       case .files(let files): files.setting
       }
     return String(setting.prefix { $0 != "." })
@@ -157,7 +162,7 @@ extension Ledger {
 }
 
 /// Input files, other than models and the run's images, whose contents affect its results.
-struct InputFiles: Sendable {
+package struct InputFiles: Sendable {
   private enum Contents {
     case files([String])
     /// The images of class folders, each with the label that its folder gives it.

@@ -76,13 +76,6 @@ extension Preparation {
     return manifest
   }
 
-  /// Checks that a local teacher still has the files that the run was started with.
-  ///
-  /// - Throws: `PreparationError.otherModel`.
-  package func requireSameTeacher() throws {
-    if settings.endpoints[.teacher] == nil { _ = try model(settings.models.teacher, .teacher) }
-  }
-
   /// Stores a model that the run makes itself, for workers to fetch.
   ///
   /// - Parameters:

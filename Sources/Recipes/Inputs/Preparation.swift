@@ -27,6 +27,7 @@ package struct Preparation: Sendable {
   let log: Logger
 
   var fileDigests: FileDigestCache { reader.fileDigests }
+  var taskParameters: TaskParameters { recipe.taskParameters(for: settings) }
 
   /// Pins the run's inputs, and stores its present limits.
   ///

@@ -13,7 +13,7 @@ import Logging
 
 /// What every recipe is given: the settings, the models and the benchmarks. A recipe reads its own
 /// training data, and then calls `begin`.
-final class RunInputs: Sendable {
+package final class RunInputs: Sendable {
   /// An evaluation set with known answers.
   struct Benchmark: Sendable {
     var questions: EvaluationQuestions

@@ -46,7 +46,7 @@ final class ClassifierKind: ActiveLearner {
     let iteration = answered.iteration
     let fitted = try await run.phase(.probing(iteration)) {
       // The training images that an encoder has selected are the wrong sample for another search.
-      let keepsEncoder = iteration > 1 || settings.isLabeling
+      let keepsEncoder = iteration > 1 || task.parameters.keepsSelectingEncoder
       let kept: Int? = keepsEncoder ? try run.store.value(Self.selectingEncoder) : nil
       let encoder = kept.flatMap { encoders.indices.contains($0) ? $0 : nil }
       return try await probing(on: answered, run).fitClassifier(keeping: encoder)

@@ -63,19 +63,15 @@ extension Probing {
   private func toleratedLoss(with encoder: Int) -> Double? {
     let hasFixedDepth = features.encoders[encoder].layers != nil
     guard !hasFixedDepth, task.settings.finetune.trained == .heads else { return nil }
-    let usualLoss = 0.003
-    guard case .labeling(let agreement) = task.options.goal else { return usualLoss }
-    // The candidates have passed through all layers already, so only a larger folder gains time.
-    // Its exits may use a hundredth of the errors that the certificate allows.
-    let savesTime = task.plan.split.images > 2 * LabelingPlan.candidates
-    return savesTime ? min(usualLoss, (1 - agreement) / 100) : nil
+    let savesTime = task.plan.split.images >= task.parameters.exitImagesMin
+    return savesTime ? task.parameters.exitLossMax : nil
   }
 
   /// A random sample of the examples and, if selection has computed their features, the candidates.
   /// It has no validation image. It has some examples of each class, because an exit would take the
   /// images of a class that it has never seen for one of the others.
   private func imagesForExits(with encoder: Int) async throws -> [Digest] {
-    let candidates = task.settings.selectsBeforeTraining ? task.plan.split.candidates ?? [] : []
+    let candidates = task.parameters.selectsBeforeTraining ? task.plan.split.candidates ?? [] : []
     let all = Set(examples.images + candidates.map(\.digest)).sorted()
     try await features.compute(of: all, with: encoder)
     var random = SeededRandom(seed: task.settings.method.seed, "early exits")

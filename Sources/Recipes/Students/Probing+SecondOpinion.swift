@@ -53,7 +53,7 @@ extension Probing {
   /// - Returns: the names' own encoder, or nil if this student follows the teacher.
   func followNames(_ opinion: inout SecondOpinion?) async throws -> EncoderChoice? {
     guard let decided = opinion, decided.favorsNames else { return nil }
-    guard !task.settings.isLabeling, let encoder = encoderWithTextTower,
+    guard task.parameters.mayFollowClassNames, let encoder = encoderWithTextTower,
       try classNames.names(for: features.extractor(encoder), on: compute) != nil
     else {
       log.warning(
@@ -91,8 +91,7 @@ extension Probing {
     guard let opinion = SecondOpinion(on: compared.map(\.answers), heads, subject: subject) else {
       return nil
     }
-    // The summary of `comd label` has no verdict that would say it.
-    if task.settings.isLabeling { log.warning("\(opinion.sentences.joined(separator: " "))") }
+    if !task.parameters.printsVerdict { log.warning("\(opinion.sentences.joined(separator: " "))") }
     let disputes = compared.compactMap { image, answers in
       opinion.alternative(to: answers, heads).map { NameDispute(image: image, alternative: $0) }
     }

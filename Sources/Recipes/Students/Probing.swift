@@ -124,8 +124,8 @@ final class Probing {
   private func chooseEncoderAndDepth(keeping encoder: Int?) async throws -> EncoderChoice {
     if let encoder {
       try await computeFeatures(of: examples.images + task.validation.images, with: encoder)
-      // A certificate pays for each error with requests, so labeling trades no accuracy for depth.
-      return try task.settings.isLabeling ? bestAtFullDepth(of: encoder) : searchDepths(of: encoder)
+      guard task.parameters.searchesDepth else { return try bestAtFullDepth(of: encoder) }
+      return try searchDepths(of: encoder)
     }
     while true {
       let choice = try await bestEncoder()
@@ -155,9 +155,7 @@ final class Probing {
   ///
   /// - Parameter exampleFeatures: (examples, features).
   func fitHeads(_ probe: LinearProbe, on exampleFeatures: [[Float]]) -> LinearHeads {
-    // Cross-validation on selected images makes the heads underconfident about the others, which
-    // costs a certificate requests. The correction was measured: docs/log/labeling.md.
-    let sharpening = task.settings.isLabeling ? 1 + selectedShare / 4 : 1
+    let sharpening = 1 + task.parameters.sharpeningGain * selectedShare
     let fitted = probe.fit(exampleFeatures, examples.targets, sharpening: sharpening, on: compute)
     return LinearHeads(sizes: heads.sizes, weight: fitted.weight, bias: fitted.bias)
   }

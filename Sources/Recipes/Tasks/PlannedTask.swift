@@ -23,6 +23,7 @@ struct PlannedTask: Sendable {
 
   var definition: ImageTask { options.definition }
   var settings: RunSettings { inputs.settings }
+  var parameters: TaskParameters { inputs.preparation.taskParameters }
   var store: RunStore { inputs.store }
   var iterations: Int { max(1, settings.method.iterations) }
   /// The precision in which the student answers, which may be too low to train in.
@@ -34,7 +35,7 @@ struct PlannedTask: Sendable {
 
   // MARK: Validation
 
-  /// By default, the classifier of `comd label` has none, because the certificate measures it.
+  /// An active learner can do without one.
   var hasValidationSet: Bool { !plan.split.validation.isEmpty }
 
   /// The teacher's replies about `validation.images`, by index.
@@ -62,7 +63,7 @@ struct PlannedTask: Sendable {
         return validation.score(student: answers, teacher: teacher)
       },
       teacherCount: { try mayCalibrateTeacher() ? images.count : plan.split.evaluation.count },
-      onlyCalibrates: !hasValidationSet)
+      onlyCalibrates: !hasValidationSet, showsNotes: !parameters.printsVerdict)
   }
 
   /// Calibration needs the probabilities of the choices. An endpoint is therefore sent the prior
@@ -145,7 +146,7 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
     try await inputs.begin(showing: nil)
   } else {
     plan = try planner.plan(for: inputs.models.prompted)
-    if options.goal == .student {
+    if planner.parameters.hasFixedSize {
       inputs.preparation.logSelection(
         of: plan.split.perIteration ?? 0, from: plan.split.candidates?.count ?? 0)
     }
@@ -156,7 +157,7 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
 
   let settings = inputs.settings
   // A student that only an external engine can read has no forecast.
-  let forecast = try? TaskForecast(settings, plan.split).phases()
+  let forecast = try? TaskForecast(settings, plan.split, planner.parameters).phases()
   run.progress.update { figures in
     figures.iterations = settings.method.iterations
     figures.forecast = forecast ?? []

@@ -6,7 +6,7 @@ import ComdSettings
 package import ComdStore
 package import ComdTasks
 
-/// The answers of a finished task's run, by image, for `comd label` and `comd review`.
+/// The answers of a task's run that has saved its student, by image.
 package struct RunAnswers: Sendable {
   package struct Image: Codable, Sendable {
     /// Relative to `folder`, or absolute.
@@ -47,10 +47,12 @@ package struct RunAnswers: Sendable {
   /// Random training images on which the class names contradict the teacher. Their `student` is the
   /// answer of the names.
   package var disputes: [Image] = []
+  /// The prior by which the teacher's choices are corrected; nil if they are not.
+  var teacherPrior: [Double]?
 
   package var all: [Image] { validation + evaluated + training }
 
-  /// Nil unless the run has a task, and is finished.
+  /// Nil unless the run has a task, and has saved its student.
   package static func read(from store: RunStore) throws -> RunAnswers? {
     guard let source: Source = try store.value(Source.fact) else { return nil }
     let plan = try store.requiredTaskPlan()
@@ -72,6 +74,7 @@ package struct RunAnswers: Sendable {
     var answers = RunAnswers(
       folder: source.folder, seed: source.seed, validation: [], evaluated: [], training: training)
     answers.grouping = source.grouping
+    answers.teacherPrior = stored.teacherPrior.prior
     answers.hasSelectedImages = split.hasSelectedImages ?? false
     answers.seenBefore = plan.seenBefore
 

@@ -15,6 +15,7 @@ package final class TaskPreview: Sendable {
   /// The teacher's identity in requests.
   package let teacher: Digest
   package let budget: Budget
+  package let parameters: TaskParameters
   private let store: RunStore
   private let fileDigests: FileDigestCache
 
@@ -23,7 +24,8 @@ package final class TaskPreview: Sendable {
   ///   - isQuiet: the run follows at once, and will log its plan itself.
   /// - Precondition: the settings have a task.
   package init(
-    _ settings: RunSettings, runFolder: String, resultsFrom: String?, isQuiet: Bool = false,
+    _ settings: RunSettings, recipe: any Recipe, runFolder: String, resultsFrom: String?,
+    isQuiet: Bool = false,
     log: Logger
   )
     throws
@@ -31,8 +33,10 @@ package final class TaskPreview: Sendable {
     guard let task = settings.task else { preconditionFailure("a preview needs a task") }
     var own = log
     if isQuiet { own.logLevel = .error }
-    let preparation = try Preparation(settings, runFolder: runFolder, log: own)
+    let preparation = try Preparation(
+      settings, recipe: recipe, in: OpenedRun(folder: runFolder), log: own)
     store = preparation.store
+    parameters = preparation.taskParameters
     fileDigests = preparation.fileDigests
     if let resultsFrom { try preparation.importResults(from: resultsFrom, loggingTo: log) }
     let inputs = try RunInputs(preparation)

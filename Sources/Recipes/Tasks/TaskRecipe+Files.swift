@@ -38,7 +38,7 @@ extension TaskRecipe {
     if isRerun {
       // The target may have changed, and the files of an existing student are not overwritten.
       try verdict.updateModelCard(at: store.folder + "/student/README.md")
-      if task.goal == .student { warnOfAddedImages(since: results.plan, inputs) }
+      warnOfAddedImages(since: results.plan, inputs)
     }
     return try results.studentFiles(verdict)
   }

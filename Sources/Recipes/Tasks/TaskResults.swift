@@ -99,7 +99,7 @@ struct TaskResults {
 
   private func notes(on split: TaskSplit) throws -> [String] {
     var notes = [answers.teacherPrior.note].compactMap(\.self)
-    if settings.selectsBeforeTraining, answers.savedIteration > 1 {
+    if task.parameters.selectsBeforeTraining, answers.savedIteration > 1 {
       notes.append(
         "Active learning prefers difficult training images, so the cross-validated agreement may "
           + "underestimate the student.")

@@ -27,7 +27,7 @@ struct TaskTeacher {
     try await run.phase(.answering(iteration)) {
       let earlier = images.filter { $0.iteration < iteration }
       // An active learner is trained only once, so the earlier images are still new to it.
-      let untrained = task.settings.selectsBeforeTraining ? earlier.count : 0
+      let untrained = task.parameters.selectsBeforeTraining ? earlier.count : 0
       let given = untrained + new.count { $0.label != nil }
       try await run.askTeacher(requests(about: new), given: given)
       if iteration == 1, !task.hasValidationSet { try await checkReplies(about: new) }

@@ -27,6 +27,8 @@ struct ValidationSet {
   var teacherCount: (() throws -> Int)?
   /// Whether its questions serve only to measure the teacher's bias.
   var onlyCalibrates = false
+  /// Whether the user is shown the notes on its scores at once. A verdict has them, too.
+  var showsNotes = false
 }
 
 /// Scores students on the benchmarks and on the validation set. This is not in the paper's loop.
@@ -174,8 +176,7 @@ struct Evaluator {
     let teacher = try run.store.results(of: .evaluation(.teacher, set: set, iteration: 0))
     let scored = try validation.score(replies, subject, iteration, teacher)
     if let note = scored.note {
-      // The verdict has this note too, but `comd label` prints no verdict.
-      inputs.log.log(level: inputs.settings.isLabeling ? .notice : .info, "\(note)")
+      inputs.log.log(level: validation.showsNotes ? .notice : .info, "\(note)")
     }
     if let warning = scored.warning { inputs.log.warning("\(warning)") }
     let graded = (0..<validation.count).filter { scored.credits[$0] != nil }

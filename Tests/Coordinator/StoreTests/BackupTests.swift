@@ -26,7 +26,7 @@ struct BackupTests {
     try FileManager.default.createDirectory(
       atPath: folder + "/label", withIntermediateDirectories: true)
     let paidFor = [
-      "/review.json", "/review-labels.jsonl", "/label/teacher.jsonl", "/schema-1.json",
+      "/review-labels.jsonl", "/label/teacher.jsonl", "/schema-1.json",
     ]
     for name in paidFor { try Data("{}".utf8).write(to: URL(filePath: folder + name)) }
     // Meanwhile the coordinator holds the lock and the database, with commits in the WAL.

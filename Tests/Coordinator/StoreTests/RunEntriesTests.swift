@@ -67,7 +67,7 @@ struct RunEntriesTests {
 
   @Test(
     "does not become a new run while it has the answers or the review of another",
-    arguments: [("label/teacher.jsonl", "label"), ("review.json", "review.json")])
+    arguments: [("label/teacher.jsonl", "label"), ("report.json", "report.json")])
   func leftovers(file: String, entry: String) throws {
     try folder.write("old/" + file, "{}")
     #expect(throws: StoreError.blob(.taken(path: folder.path("old/" + entry)))) {

@@ -28,6 +28,8 @@ final class MemoryRun {
   var workers: Workers
   /// Takes the place of the recipe that the settings choose.
   var recipe: (any Recipe)?
+  /// If this is set, the recipe labels this folder.
+  var labeling: (folder: ScriptedFolder, agreement: Double)?
   let said = SaidLines()
   private(set) var starts = 0
   private let history = History()
@@ -56,7 +58,9 @@ final class MemoryRun {
       try #require(starts < Self.startsMax, "a write is repeated after \(events.phases.suffix(1))")
       try prepare(store())
     }
-    return try Outcome(of: store(), said: said.lines)
+    var outcome = try Outcome(of: store(), said: said.lines)
+    outcome.labels = labeling?.folder.output
+    return outcome
   }
 
   /// Kills the run after each write, until the store meets a condition.
@@ -114,8 +118,10 @@ final class MemoryRun {
   private func execute(_ opened: OpenedRun) async throws {
     let store = opened.store
     let log = Logger(label: "test") { [said] _ in said.handler }
+    var recipe = recipe ?? settings.recipe
+    if let labeling { recipe = labeling.folder.recipe(settings, agreement: labeling.agreement) }
     let program = try DistillationProgram(
-      Preparation(settings, recipe: recipe ?? settings.recipe, in: opened, log: log))
+      Preparation(settings, recipe: recipe, in: opened, log: log))
     while true {
       let tainting = try store.taintingWorkers()
       guard tainting.isEmpty else { throw RunFailure.tainted(by: tainting) }
@@ -145,6 +151,8 @@ struct Outcome: Equatable {
   var verdict: Verdict?
   var instructionVerdict: InstructionVerdict?
   var savedIteration: Int?
+  /// Nil unless the run has labeled a folder.
+  var labels: ScriptedFolder.Output?
 
   fileprivate init(of store: RunStore, said: [String]) throws {
     let file = RunFolder(path: store.folder).report

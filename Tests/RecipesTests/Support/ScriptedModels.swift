@@ -47,11 +47,7 @@ extension Job {
 
   var imageName: String { madeUpWord("thing", (request.image?.words.0 ?? 0) % 100_000_000) }
 
-  /// From -1 to 1, and the same for every request about an image.
-  private var hiddenValue: Double {
-    var random = SeededRandom(seed: request.image?.words.1 ?? 0)
-    return 2 * random.unit() - 1
-  }
+  private var hiddenValue: Double { (request.image ?? Digest(words: (0, 0, 0, 0))).hiddenValue }
 
   private var fairScores: JudgeScores {
     let answers = text.split(separator: /Answer [12]/).suffix(2)
@@ -73,6 +69,14 @@ extension Job {
     }
     if text.contains("Write one question") { return "Where \(words)?" }
     return role == .teacher || random.below(3) == 0 ? "\(imageName) \(words)" : words
+  }
+}
+
+extension Digest {
+  /// From -1 to 1, and the same for every request about this image.
+  var hiddenValue: Double {
+    var random = SeededRandom(seed: words.1)
+    return 2 * random.unit() - 1
   }
 }
 

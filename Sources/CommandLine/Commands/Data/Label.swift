@@ -33,7 +33,7 @@ struct Label: AsyncParsableCommand {
       """)
 
   @OptionGroup(title: "Teacher and task") var task: InputOptions
-  @OptionGroup(title: "Output and certificate") var goal: LabelingGoal
+  @OptionGroup(title: "Output and certificate") var certificate: CertificateOptions
   @OptionGroup(title: "Teacher at an endpoint") var endpoint: EndpointOptions
   @OptionGroup(title: "Student") var training: StudentOptions
   @OptionGroup(title: "Images and answers") var answering: AnsweringOptions
@@ -76,7 +76,8 @@ struct Label: AsyncParsableCommand {
       throw ValidationError("Pass --teacher, --images and --prompt.")
     }
     try requirePlan(
-      requests: goal.maxTeacherRequests, iterations: iterations, validationSize: validationSize)
+      requests: certificate.maxTeacherRequests, iterations: iterations,
+      validationSize: validationSize)
     try require("--workers", workers, in: 1...256)
     try requireFile("--cluster", cluster)
   }
@@ -84,19 +85,21 @@ struct Label: AsyncParsableCommand {
   func run() async throws {
     let logFile = LogFile()
     var options = task.options(endpoint, training, answering)
-    options.maxTeacherRequests = goal.maxTeacherRequests
+    options.maxTeacherRequests = certificate.maxTeacherRequests
     options.validationSize = validationSize
     options.iterations = iterations
     options.selection = selection
-    let out = goal.out
+    let out = certificate.out
     let labeling = try Labeling(
-      options, targets: CertificateTargets(agreement: goal.agreement, recall: goal.recallTargets),
+      options,
+      targets: CertificateTargets(
+        agreement: certificate.agreement, recall: certificate.recallTargets),
       folder: Labeling.runFolder(named: folder, images: options.images, out: out),
-      resultsFrom: others.resultsFrom, out: out, format: goal.output.format,
+      resultsFrom: others.resultsFrom, out: out, format: certificate.output.format,
       verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
     if preview {
-      let (findings, text) = try await untilStopped { try await labeling.run.preview() }
+      let (findings, text) = try await untilStopped { try await labeling.preview() }
       return try facts.show(findings, or: text)
     }
     let workers = workers ?? labeling.run.defaultWorkers
@@ -105,7 +108,7 @@ struct Label: AsyncParsableCommand {
     do {
       summary = try await withDashboard(of: labeling.run, allowsOtherPort: true) {
         try await labeling.label(
-          trainingOn: .processes(workers), predictingOn: placement, threads: defaultThreads())
+          on: .processes(workers), predictingOn: placement, threads: defaultThreads())
       }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")
@@ -118,7 +121,7 @@ struct Label: AsyncParsableCommand {
 }
 
 /// What `comd label` writes, what it has to certify, and what that may take.
-struct LabelingGoal: ParsableArguments {
+struct CertificateOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The file or the folder to write.", valueName: "path"))
   var out: String
   @OptionGroup var output: FormatOption

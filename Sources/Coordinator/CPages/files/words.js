@@ -59,6 +59,8 @@ const descriptions = {
   selecting: "Selecting the candidates on which the student is least sure",
   "judge-check": "Testing the judge on pairs whose better answer is known",
   assessing: "Generating the student's answers and judging them against the teacher's",
+  predicting: "Predicting every image of the folder",
+  certifying: "Checking the student's answers with the teacher",
   judging: "Judging the validation answers that are too long to be compared directly",
   augmenting: "Generating new instructions that target the student's weaknesses",
 }

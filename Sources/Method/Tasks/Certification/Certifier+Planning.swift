@@ -38,7 +38,7 @@ extension Certifier {
   /// - Parameter requestsLeft: nil without a limit.
   /// - Returns: nil if no request is left, the target is out of reach, or nothing is left to ask.
   mutating func planRound(_ answers: KnownAnswers, requestsLeft: Int?) -> RoundPlan? {
-    let budget = roundBudget(requestsLeft)
+    let budget = usableRequests(requestsLeft)
     if budget.requestsLeft == 0 { return nil }
 
     // These replies are in the run's ledger already, so they are worth having in any case.
@@ -60,7 +60,7 @@ extension Certifier {
 
   /// Chooses images for as long as that is expected to save requests, and otherwise draws them.
   private mutating func planRound(
-    for unmetClaims: [UnmetClaim], _ tally: Tally, within budget: RoundBudget
+    for unmetClaims: [UnmetClaim], _ tally: Tally, within budget: UsableRequests
   ) -> RoundPlan {
     updateRankings()
     let claimPlans = unmetClaims.map { plan(for: $0, within: budget) }
@@ -127,7 +127,7 @@ extension Certifier {
   private var chosenRoundSize: Int { max(20, Int(sample.chosen) / 4) }
 
   /// The requests that the batch can still use.
-  private struct RoundBudget {
+  private struct UsableRequests {
     var requestsLeft: Int
     /// Under a limit, this many of the last requests are kept for the random sample, because chosen
     /// images certify almost nothing. The number stays the same while they are being sent.
@@ -137,13 +137,13 @@ extension Certifier {
     var requestsForChoosing: Int { requestsLeft - finalDraws }
   }
 
-  private func roundBudget(_ requestsLeft: Int?) -> RoundBudget {
+  private func usableRequests(_ requestsLeft: Int?) -> UsableRequests {
     guard let requestsLeft, requestsLeft < pool.count else {
-      return RoundBudget(requestsLeft: pool.count, finalDraws: 0)
+      return UsableRequests(requestsLeft: pool.count, finalDraws: 0)
     }
     let requestsSent = Int(sample.chosen) + sample.drawn.count
     let finalDraws = LabelingPlan.reserve(of: requestsLeft + requestsSent)
-    return RoundBudget(requestsLeft: requestsLeft, finalDraws: finalDraws)
+    return UsableRequests(requestsLeft: requestsLeft, finalDraws: finalDraws)
   }
 }
 
@@ -182,7 +182,7 @@ extension Certifier {
     }
   }
 
-  private func plan(for unmet: UnmetClaim, within budget: RoundBudget) -> ClaimPlan {
+  private func plan(for unmet: UnmetClaim, within budget: UsableRequests) -> ClaimPlan {
     let claim = sample.claims[unmet.index]
     let ranking = rankings[unmet.index]
     let probabilities = errorProbabilities(of: ranking, for: claim)

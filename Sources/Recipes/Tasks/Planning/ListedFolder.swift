@@ -25,9 +25,8 @@ final class ListedFolder {
   private var skipped = SkippedRecords(phase: Preparation.imageFolderTitle)
   private var path: String { preparation.settings.data.images }
 
-  /// - Parameter samplesNames: whether to keep only a random sample of the names, which is several
-  ///   times as large as labeling can train on.
-  init(_ images: ImageFolder, _ task: TaskSettings, _ preparation: Preparation, samplesNames: Bool)
+  /// - Parameter sampleSize: how many random names are kept; nil for all.
+  init(_ images: ImageFolder, _ task: TaskSettings, _ preparation: Preparation, sampleSize: Int?)
     throws
   {
     self.images = images
@@ -36,9 +35,9 @@ final class ListedFolder {
 
     let path = preparation.settings.data.images
     let listed: [String]
-    if samplesNames {
+    if let sampleSize {
       let sample = try ImageListing.sample(
-        4 * LabelingPlan.candidates, of: path, seed: preparation.settings.method.seed)
+        sampleSize, of: path, seed: preparation.settings.method.seed)
       listing = sample.listing
       listed = sample.names
     } else {
@@ -54,7 +53,7 @@ final class ListedFolder {
       skipped.add(file: path, topic: "ambiguous name", reason: reason)
     }
     names = Array(distinct)
-    omittedImages = samplesNames ? listing.imageCount - listed.count : 0
+    omittedImages = sampleSize == nil ? 0 : listing.imageCount - listed.count
   }
 
   /// Hashes and decodes images on all cores.

@@ -16,8 +16,7 @@ extension TaskPlanner {
   /// Says what the run will do, and warns if that is probably not enough.
   func report(_ split: TaskSplit) {
     logPlan(split)
-    // The student of `comd label` may be weak: the certificate makes up for it.
-    if settings.isLabeling || split.validation.isEmpty { return }
+    if !parameters.printsVerdict || split.validation.isEmpty { return }
     logLaterIterations(of: split)
     warnIfSmall(split)
   }
@@ -106,7 +105,7 @@ extension TaskPlanner {
     var uses = ["\(split.training.count) images for training\(stepsText)"]
     if !split.validation.isEmpty { uses.append("\(split.validation.count) for validation") }
     if !split.labeled.isEmpty { uses.append("\(split.labeled.count) more to measure accuracy") }
-    let start = settings.isLabeling ? "starting with" : "using"
+    let start = parameters.hasFixedSize ? "using" : "starting with"
     let requests =
       split.requests == 0
       ? "which takes no teacher requests" : "which takes up to \(split.requests) teacher requests"

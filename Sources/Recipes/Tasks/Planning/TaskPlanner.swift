@@ -19,6 +19,7 @@ final class TaskPlanner {
   private(set) var skipped = SkippedRecords(phase: Preparation.imageFolderTitle)
 
   var settings: RunSettings { preparation.settings }
+  var parameters: TaskParameters { preparation.taskParameters }
   var store: RunStore { preparation.store }
   var log: Logger { preparation.log }
   /// Labeled images may also be beside their labels.
@@ -73,11 +74,12 @@ final class TaskPlanner {
   }
 
   private func makePlan() throws -> TaskPlan {
-    // Gather what the split depends on. `comd label` may be given millions of images, so it keeps
-    // only a sample of their names, unless labels or imported answers refer to particular ones.
+    // Gather what the split depends on. A sample of the names will not do if labels or imported
+    // answers refer to particular ones.
     let history = try TaskHistory(task, preparation)
-    let samplesNames = settings.isLabeling && !history.hasImportedResults && task.labels.isEmpty
-    let folder = try ListedFolder(imageFolder, task, preparation, samplesNames: samplesNames)
+    let maySample = !history.hasImportedResults && task.labels.isEmpty
+    let folder = try ListedFolder(
+      imageFolder, task, preparation, sampleSize: maySample ? parameters.sampledNames : nil)
     let allowance = try divideLimit(after: history)
     let request = try splitRequest(for: folder, limit: allowance.imageRequests, after: history)
 
@@ -97,8 +99,8 @@ final class TaskPlanner {
         toward some choices
         """)
     }
-    // `comd label` answers the excluded images, too.
-    skipped = try folder.reportUnusedFiles(excluded: settings.isLabeling ? [] : drawn.excluded)
+    skipped = try folder.reportUnusedFiles(
+      excluded: parameters.predictsAllImages ? [] : drawn.excluded)
     reportLabelConflicts(of: drawn)
     for leak in plan.leaks ?? [] { log.warning("\(leak)") }
     if let warning = folder.listing.pagesWarning { log.warning("\(warning)") }
@@ -137,25 +139,12 @@ final class TaskPlanner {
     request.trainedBefore = history.trainedBefore
     request.previewed = history.previewed
 
-    if settings.isLabeling {
-      if settings.selectsBeforeTraining {
-        request.candidateCount = LabelingPlan.candidates
-        request.validationSize =
-          request.validationSize
-          ?? validationSizeOfLabeling(images: folder.names.count, limit: limit)
-      }
-      // Labeling starts with a small sample, and leaves the other requests for later.
-      request.requestsMax = LabelingPlan.firstSample(
-        images: folder.listing.imageCount, limit: limit, validation: request.validationSize,
-        isRefitted: settings.selectsBeforeTraining)
-    }
+    request.candidateCount = parameters.candidateCount
+    request.validationSize =
+      request.validationSize ?? parameters.validationSize(folder.names.count, limit)
+    request.requestsMax = parameters.firstRequests(
+      folder.listing.imageCount, limit, request.validationSize)
     return request
-  }
-
-  /// The certificate of `comd label` makes a classifier's validation set redundant, unless the user
-  /// has labels, with which it measures accuracy and checks the teacher's calibration.
-  private func validationSizeOfLabeling(images: Int, limit: Int) -> Int {
-    task.labels.isEmpty ? 0 : min(Verdict.labelsMin, images / 4, limit / 6)
   }
 
   /// Adds what the draw does not know: the prior images, the images whose names were not kept, and

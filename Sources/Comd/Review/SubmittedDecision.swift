@@ -2,7 +2,7 @@ import ComdRecipes
 import ComdTasks
 
 /// What the page of `comd review` sends when a key decides an image.
-struct ReviewOrder: Decodable {
+struct SubmittedDecision: Decodable {
   /// The image's digest.
   var id: String
   /// Whether the first answer is right, and whether the second is.
@@ -17,8 +17,7 @@ struct ReviewOrder: Decodable {
   /// - Precondition: it `isComplete`.
   /// - Throws: `invalidInput` if the label is no answer to the task.
   func decision(about image: RunAnswers.Image, _ task: ImageTask) throws -> ReviewState.Decision {
-    var decision = ReviewState.Decision(
-      image: image, teacherIsRight: false, studentIsRight: false, cannotTell: false)
+    var decision = ReviewState.Decision(about: image)
     if let label, !label.isEmpty, cannotTell != true {
       guard let own = task.canonical(label) else {
         throw ComdError.invalidInput(

@@ -46,12 +46,11 @@ struct LabelingForecast {
       images\(cost)
       """)
     progress.update { figures in
-      // The certificate's requests follow the run.
-      var afterwards = figures.forecast.last ?? PhaseForecast(.finished)
-      afterwards.requests = max(0, forecast - count)
+      let predicting = figures.forecast.first { $0.phase == .predicting }
       figures.forecast = [
         PhaseForecast(.answering(iteration + 1), requests: count),
-        PhaseForecast(.probing(iteration + 1)), afterwards,
+        PhaseForecast(.probing(iteration + 1)), predicting ?? PhaseForecast(.predicting),
+        PhaseForecast(.certifying, requests: max(0, forecast - count)),
       ]
     }
     let savesLessThanQuarter = 4 * total > 3 * split.images

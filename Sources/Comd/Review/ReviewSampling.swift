@@ -4,9 +4,9 @@ import ComdDomain
 import ComdSettings
 import ComdStore
 
-/// What a review may ask of the teacher: what the run's budget and request limit leave, unless the
-/// user allows more.
-struct ReviewBudget {
+/// How many further images a review may draw, and which teacher answers them within which budget.
+/// It gets what the run's limits leave, unless the user allows more.
+struct ReviewSampling {
   /// The most further images if the user names no number.
   static let defaultImages = 500
   /// At least this many requests are kept for endpoint checks and retries.
