@@ -6,8 +6,8 @@ import Foundation
 
 /// The images about which the teacher had given no valid answer when labeling last finished.
 ///
-/// `label/teacher.jsonl` in the run's folder lists them for the user, who deletes a line to have its
-/// image sent again. The store remembers what that file had, and so which lines are missing.
+/// `label/teacher.jsonl` in the run's folder lists them for the user, who deletes a line to have
+/// its image sent again. The store remembers what that file had, and so which lines are missing.
 struct UnansweredImages {
   /// Both lists are sorted.
   private struct Lists: Codable {
