@@ -376,15 +376,15 @@ def compare(options, folder):
 def student_settings(options, folder):
     """Writes one batch of data, and returns the settings with which a task fine-tunes a VLM.
 
-    All samples show the same image, as one tile. Its features are cached after the first step, as
+    Each sample shows its own image, as one tile. The features are cached after the first step, as
     in the later epochs of a real run. These steps are the shortest, so all-reduce matters most.
     """
     launcher.sample_shapes(
         options.comd, folder / "shapes", count=8, questions=1, captions=8, evaluation=1
     )
-    image = min(path for path in (folder / "shapes/images").rglob("*") if path.is_file())
+    images = sorted(path for path in (folder / "shapes/images").rglob("*") if path.is_file())
     records = []
-    for number in range(1, 9):
+    for number, image in enumerate(images[:8], start=1):
         turns = [
             {"from": "human", "value": f"<image>\nDescribe object {number} in one sentence."},
             {"from": "gpt", "value": "It is a small red circle to the left of a blue square."},
@@ -396,9 +396,9 @@ def student_settings(options, folder):
     model = dict(path=path, resolution=options.resolution)
     return dict(
         models=dict(teacher=model, student=model),
-        data=dict(instructions=str(instructions), images=str(image.parent)),
-        # The teacher is never asked, and samples are not merged although they share their image.
-        method=dict(iterations=1, answers="references", max_turns=1),
+        data=dict(instructions=str(instructions), images=str(images[0].parent)),
+        # The teacher is never asked.
+        method=dict(iterations=1, answers="references"),
         finetune=dict(batch_size=8, virtual_ranks=4, num_train_epochs=1000, lora=dict(r=16)),
     )
 

@@ -104,8 +104,7 @@ def write_settings(chosen, folder):
                 "method": {
                     "iterations": 2,
                     "preset": "small-teacher",
-                    "sources": "random",
-                    "judged_answers": "all",
+                    "scores": "expected",
                 },
                 "max_new_tokens": {"answer": 128, "instruction": 64},
                 "verify": 0,

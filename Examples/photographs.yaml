@@ -11,8 +11,8 @@ data:
   captions: ../models/photographs/captions.json   # includes the photos used by later iterations
   validation_size: 0                              # iterations are measured with `evaluate` instead
 prompts: photographs/prompts                      # required by specialist.py; no system prompt keeps samples short
-# One-word answers need no judge. `max_rouge_l: 1` accepts instructions that differ by a single word.
-method: { iterations: 3, min_new_instructions: 5000, scores: agreement, max_rouge_l: 1, turns: split, seed: 1 }
+# One-word answers need no judge.
+method: { iterations: 3, min_new_instructions: 5000, scores: agreement, turns: split, seed: 1 }
 max_new_tokens: { answer: 8, instruction: 32 }
 # The student keeps only 3 of its 30 layers, so the language model is trained along with the projector.
 pretrain: { batch_size: 16, learning_rate: 1e-3, virtual_ranks: 2, trainable: projector-and-language }

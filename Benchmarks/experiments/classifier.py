@@ -205,8 +205,7 @@ class Task:
         self.share_results(run)
         verdict = json.loads((run / "report.json").read_text())["verdict"]
         student = verdict.get("classifier", {}).get("chosen", {}).get("student")
-        is_frozen = student and "--finetune-encoder" not in extra
-        found = self.predict(run, student.rpartition(":")[0] if is_frozen else None)
+        found = self.predict(run, student.rpartition(":")[0] if student else None)
         return {
             "task": self.name,
             "arm": arm,

@@ -87,7 +87,6 @@ class Experiment:
         self.work.mkdir(parents=True, exist_ok=True)
         if options.unseen:
             self.data = enlarge_test_set(self.data, options.unseen, self.work / "task")
-        # The answers that take the place of the classes that are left out.
 
     def comd(self, *arguments):
         with (self.work / "log").open("a") as log:
@@ -160,8 +159,8 @@ class Experiment:
             self.train("run", self.fresh("other"), 1, *options, part="test")
         return []
 
-    def label_once(self, name, seed):
-        folder = self.fresh(name)
+    def label_once(self, seed):
+        folder = self.fresh("label")
         out = folder / "answers.jsonl"
         result = self.train("label", folder / "run", seed, "--out", out)
         summary = json.loads((folder / "run/label/summary.json").read_text())
@@ -170,7 +169,7 @@ class Experiment:
 
     def label(self):
         for seed in self.options.seeds:
-            yield self.label_once("label", seed)
+            yield self.label_once(seed)
 
     def run(self):
         limit = self.options.requests

@@ -20,10 +20,9 @@ import statistics
 
 import classifier
 import stored_teacher
-from common import machine, read_lines
+from common import machine, read_lines, table
 from comparison import right_fields
 from reading import edit_distance
-from tasks_report import table
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "finetuning.jsonl"

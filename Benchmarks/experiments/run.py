@@ -4,10 +4,8 @@
 usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--minutes-max M]
               [--work DIR]
 
-Each arm in arms.json has a description and overrides for its example's config, as dotted keys; null
-removes a key. The example is Shapes, unless the arm sets "example" to "photographs" or "real-text".
-docs/log/results.md explains how to prepare those. A trial is an arm with a seed. Trials that are
-already recorded are skipped.
+Each arm in arms.json has a description and overrides for the config of Shapes, as dotted keys; null
+removes a key. A trial is an arm with a seed. Recorded trials are skipped.
 
 You can press Ctrl-C at any time and rerun the command to resume. If a trial fails, the others still
 run, the exit code is 1, and the next invocation retries it. DIR/ARM-SEED holds a trial's config,
@@ -21,11 +19,9 @@ import hashlib
 import json
 import os
 import pathlib
-import re
 import resource
 import shutil
 import signal
-import sqlite3
 import statistics
 import subprocess
 import sys
@@ -57,55 +53,6 @@ SHAPES = {
     "pretrain": TRAINING | {"learning_rate": 2e-3, "num_train_epochs": 1},
     "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
 }
-# The config of Examples/photographs.yaml.
-PHOTOGRAPHS = {
-    "run": "photographs",
-    "coordinator": SHAPES["coordinator"],
-    "models": {
-        "teacher": {"endpoint": "http://127.0.0.1:8123/v1", "model": "specialist"},
-        "student": {"chat_template": "chatml"},
-    },
-    "data": {"validation_size": 0},
-    "method": {
-        "iterations": 3,
-        "min_new_instructions": 5000,
-        "scores": "agreement",
-        "max_rouge_l": 1,
-    },
-    "max_new_tokens": {"answer": 8, "instruction": 32},
-    "pretrain": {
-        "batch_size": 16,
-        "learning_rate": 1e-3,
-        "virtual_ranks": 2,
-        "trainable": "projector-and-language",
-    },
-    "finetune": {
-        "batch_size": 16,
-        "learning_rate": 1e-3,
-        "num_train_epochs": 3,
-        "virtual_ranks": 2,
-    },
-}
-# Examples/real-text.yaml with a larger student, reduced to about an hour on one core.
-TEXT = {
-    "run": "text",
-    "coordinator": SHAPES["coordinator"],
-    "models": {
-        "teacher": {"chat_template": "chatml", "precision": "int8"},
-        "student": {"chat_template": "chatml"},
-    },
-    "data": {"validation_size": 0, "max_instructions": 128},
-    "method": {"iterations": 2, "scores": "agreement", "temperature": 0, "max_rouge_l": 1},
-    "max_new_tokens": {"answer": 16, "instruction": 64},
-    "finetune": {
-        "batch_size": 8,
-        "learning_rate": 2e-4,
-        "num_train_epochs": 1,
-        "virtual_ranks": 1,
-        "lora": {"r": 16},
-    },
-}
-SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS, "real-text": TEXT}
 # The defaults of comd 1.0, under which trials.jsonl was begun.
 RECORDED_DEFAULTS = {"method.turns": "split", "filters": {"repetition": False}}
 # trials.jsonl records and hashes settings under their comd 1.0 names.
@@ -113,12 +60,9 @@ RECORDED_NAMES = {
     "batch_size": "batch",
     "chat_template": "conversation",
     "finetune": "tune",
-    "max_instructions": "instructions_limit",
     "max_new_tokens": "tokens_max",
-    "max_rouge_l": "rouge_l_max",
     "min_new_instructions": "new_questions",
     "num_train_epochs": "epochs",
-    "r": "rank",
     "save_steps": "checkpoint_every",
     "validation_size": "held_out",
 }
@@ -134,11 +78,9 @@ def as_recorded(settings):
     }
 
 
-# A hash of each example's config. Only trials with the same hash are comparable.
-BASES = {
-    example: hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:12]
-    for example, facts in (as_recorded(SETTINGS) | {"shapes": [as_recorded(SHAPES), SIZE]}).items()
-}
+# A hash of the config. Only trials with the same hash are comparable.
+RECORDED_CONFIG = json.dumps([as_recorded(SHAPES), SIZE], sort_keys=True)
+BASE = hashlib.sha256(RECORDED_CONFIG.encode()).hexdigest()[:12]
 
 
 class Failure(Exception):
@@ -149,33 +91,17 @@ def say(line):
     print(line, file=sys.stderr, flush=True)
 
 
-def places(example, comd, work, size=SIZE):
+def places(comd, work, size=SIZE):
     """The settings that are file paths."""
-    if example == "real-text":
-        data = TOP / "models" / example
-        return {
-            "models.teacher.path": f"{data}/Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf",
-            "models.student.path": f"{data}/Qwen2.5-Coder-0.5B-Instruct.Q4_K_M.gguf",
-            "data.instructions": f"{data}/short/instructions.json",
-            "data.images": f"{data}/short/images",
-            "prompts": f"{TOP}/Examples/{example}/prompts",
-            "evaluate": [{"name": "exact-match", "path": f"{data}/short/letters.jsonl"}],
-        }
-    if example == "shapes":
-        data = make_data(comd, work, size)
-        models = {
-            f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")
-        }
-    else:
-        data = TOP / "models" / example
-        if not (data / "student").exists():
-            sys.exit(f"{data}/student is missing: Examples/{example}/prepare.sh creates it")
-        models = {"models.student.path": f"{data}/student"}
+    data = make_data(comd, work, size)
+    models = {
+        f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")
+    }
     return models | {
         "data.instructions": f"{data}/instructions.json",
         "data.images": f"{data}/images",
         "data.captions": f"{data}/captions.json",
-        "prompts": f"{TOP}/Examples/{example}/prompts",
+        "prompts": f"{TOP}/Examples/shapes/prompts",
         "evaluate": [{"name": "exact-match", "path": f"{data}/evaluation.jsonl"}],
     }
 
@@ -289,46 +215,25 @@ def validation_agreement(run):
     ]
 
 
-def graded_by_letter(run, questions):
-    """Grades replies by their leading letter, because `exact-match` rejects "B. yes"."""
-    expected, correct = [item["answer"] for item in report.read(pathlib.Path(questions))], {}
-    replies = sqlite3.connect(f"file:{run}/run.sqlite?mode=ro", uri=True).execute("""
-        SELECT subject, iteration, item, text FROM evaluations
-        JOIN jobs ON array = printf('evaluation %d of the %s on set 0', iteration, subject)
-        JOIN results USING (address)
-        WHERE eval_set = 0 AND subject IN ('student', 'teacher') ORDER BY iteration, item""")
-    for subject, iteration, item, text in replies:
-        correct.setdefault((subject, iteration), []).append(
-            re.findall(r"\w+", text)[:1] == [expected[item]]
-        )
-    return {
-        "teacher": statistics.fmean(correct.pop(("teacher", 0))),
-        "accuracy": [statistics.fmean(grades) for grades in correct.values()],
-    }
-
-
 def execute_trial(chosen, name, arm, seed, lines):
     """Runs a trial, and returns its record for trials.jsonl."""
     folder = chosen.work / f"{name}-{seed}"
     folder.mkdir(parents=True, exist_ok=True)
-    example = arm.get("example", "shapes")
-    base, paths = BASES[example], places(example, chosen.comd, chosen.work)
+    paths = places(chosen.comd, chosen.work)
     changes = RECORDED_DEFAULTS | paths | arm["settings"] | {"method.seed": seed}
-    settings = patched(SETTINGS[example], changes)
+    settings = patched(SHAPES, changes)
     # JSON is valid YAML.
     write(folder / "settings.json", json.dumps(settings, indent=2, ensure_ascii=False))
     command = [chosen.comd, "run", f"--config={folder}/settings.json", f"--dir={folder}/run"]
     command.append(f"--workers={chosen.workers}")
-    alike = [line for line in lines if (line["seed"], line["base"]) == (seed, base)]
+    alike = [line for line in lines if (line["seed"], line["base"]) == (seed, BASE)]
     earlier = [chosen.work / f"{line['arm']}-{seed}/run" for line in alike]
     known = [f"--results-from={run}" for run in earlier if (run / "run.sqlite").exists()]
     minutes = execute(command + known[:1], folder, chosen.minutes_max)
     found = results(json.loads((folder / "run/report.json").read_text()))
-    if example == "real-text":
-        found |= graded_by_letter(folder / "run", settings["evaluate"][0]["path"])
     return {
         "arm": name, "tries": arm["tries"], "seed": seed, "settings": as_recorded(arm["settings"]),
-        "base": base, "minutes": round(minutes, 1), **found,
+        "base": BASE, "minutes": round(minutes, 1), **found,
         "machine": machine.description(), "date": time.strftime("%Y-%m-%d", time.gmtime()),
     }  # fmt: skip
 
@@ -336,8 +241,8 @@ def execute_trial(chosen, name, arm, seed, lines):
 def incomparable(arms, lines):
     """The reason why new trials would not be comparable with the recorded ones, or None."""
     for line in lines:
-        if line["base"] not in BASES.values():
-            return "trials.jsonl has trials with different SETTINGS or SIZE: move it first"
+        if line["base"] != BASE:
+            return "trials.jsonl has trials with different SHAPES or SIZE: move it first"
         if line["arm"] in arms and as_recorded(arms[line["arm"]]["settings"]) != line["settings"]:
             return f"{line['arm']} has different settings in trials.jsonl: give it another name"
     return None
@@ -357,7 +262,7 @@ def main():
     parser = argparse.ArgumentParser(description="Compares distillation recipes.")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument(
-        "--arms", nargs="+", metavar="NAME", help="arms from arms.json (default: all Shapes arms)"
+        "--arms", nargs="+", metavar="NAME", help="arms from arms.json (default: all)"
     )
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], metavar="N")
     parser.add_argument(
@@ -372,7 +277,7 @@ def main():
     chosen = parser.parse_args()
     chosen.work = chosen.work.resolve()
     arms = json.loads((HERE / "arms.json").read_text())
-    names = chosen.arms or [name for name, arm in arms.items() if "example" not in arm]
+    names = chosen.arms or list(arms)
     if unknown := [name for name in names if name not in arms]:
         parser.error(f"arms.json has no {', '.join(unknown)}")
     if problem := incomparable(arms, report.read(report.TRIALS)):

@@ -3,8 +3,7 @@
 
 usage: selection.py [--comd FILE] [--work DIR] [--seeds N...] [--arms NAME...]
 
-Appends each trial to selection.jsonl and skips those that it has. Its arms `mixed` and
-`augment-paper-margin` lost, and were deleted from comd; the commit that added this file has them.
+Appends each trial to selection.jsonl and skips those that it has.
 """
 
 import argparse
@@ -21,18 +20,17 @@ RESULTS = run.HERE / "selection.jsonl"
 SIZE = {"count": 20000, "questions": 1, "captions": 4200, "evaluation": 60}
 BUDGET, ITERATIONS, VALIDATION, TEST = 4000, 5, 500, 2160
 LIMIT = {"method.max_teacher_requests": BUDGET + VALIDATION + TEST, "method.scores": "agreement"}
-# The open-ended arms are given only the first iteration's instructions.
+# The paper's rule is given only the first iteration's instructions.
 OPEN = {"data.max_instructions": BUDGET // ITERATIONS + VALIDATION}
-# A run with a judge cannot have a limit, so these are read off their curves at the budget.
+# A run with a judge cannot have a limit, so its result is read off its curve at the budget.
 PAPER = OPEN | {
     "method.min_new_instructions": 0,
     "method.iterations": 4,
-    "method.judged_answers": "all",
+    "method.scores": "expected",
 }
 ARMS = {
     "random": LIMIT | {"method.selection": "random"},
     "margin": LIMIT | {"method.selection": "margin"},
-    "augment-random": OPEN | LIMIT | {"method.sources": "random"},
     "augment-paper": PAPER,
 }
 # The requests on which the student of an iteration depends. Equal requests are sent only once.
@@ -48,7 +46,7 @@ REQUESTS = """
 def trial(chosen, arm, seed):
     folder = chosen.work / f"{arm}-{seed}"
     folder.mkdir(parents=True, exist_ok=True)
-    changes = run.places("shapes", chosen.comd, chosen.work, SIZE) | {
+    changes = run.places(chosen.comd, chosen.work, SIZE) | {
         "data.validation_size": VALIDATION,
         "method.iterations": ITERATIONS,
         "method.seed": seed,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the results of selection.py and selection_imagenette.py into docs/log/results.md."""
+"""Writes the results of selection.py into docs/log/results.md."""
 
 import itertools
 import math
@@ -7,7 +7,7 @@ import re
 import statistics
 
 import report
-from tasks_report import difference, percent, table
+from common import table
 
 LEFT, RIGHT, TOP, BOTTOM = 48, 610, 52, 392
 
@@ -31,20 +31,19 @@ def share_needed(points, baseline):
 
 
 def shapes_tables(arms):
-    rows, savings = [], []
+    rows = []
     for name, lines in arms.items():
         cells = [f"{100 * accuracy:.1f} at {requests:,.0f}" for requests, accuracy in curve(lines)]
         steps, minutes = (statistics.mean(x[key] for x in lines) for key in ("steps", "minutes"))
         cells += ["–"] * (5 - len(cells)) + [f"{steps:,.0f}", f"{minutes:.1f}"]
         rows.append([name, len(lines), *cells])
-    for name in ("margin", "mixed"):
-        pairs = [(a, b) for a in arms[name] for b in arms["random"] if a["seed"] == b["seed"]]
-        shares = [share_needed(curve([a]), curve([b])) for a, b in pairs]
-        shares.append(share_needed(*map(curve, zip(*pairs, strict=True))))
-        *each, mean = ("over 100" if share is None else f"{100 * share:.0f}" for share in shares)
-        gains = [100 * (a["accuracy"][-1] - b["accuracy"][-1]) for a, b in pairs]
-        gain = f"{statistics.mean(gains):+.1f} ({min(gains):+.1f} to {max(gains):+.1f})"
-        savings.append([name, gain, mean, ", ".join(each)])
+    pairs = [(a, b) for a in arms["margin"] for b in arms["random"] if a["seed"] == b["seed"]]
+    shares = [share_needed(curve([a]), curve([b])) for a, b in pairs]
+    shares.append(share_needed(*map(curve, zip(*pairs, strict=True))))
+    *each, mean = ("over 100" if share is None else f"{100 * share:.0f}" for share in shares)
+    gains = [100 * (a["accuracy"][-1] - b["accuracy"][-1]) for a, b in pairs]
+    gain = f"{statistics.mean(gains):+.1f} ({min(gains):+.1f} to {max(gains):+.1f})"
+    savings = [["margin", gain, mean, ", ".join(each)]]
     header = ["arm", "seeds", "iteration 1", "2", "3", "4", "5", "steps", "CPU minutes"]
     second = ["arm", "final accuracy against random, points: mean and range"]
     second += ["answers that reach random's final accuracy, %: mean curves", "each seed"]
@@ -84,36 +83,14 @@ def plot(arms):
     return report.SVG.format(width=report.WIDTH, height=BOTTOM + 40, parts="\n".join(parts))
 
 
-def imagenette_table(lines):
-    rows, baseline = [], "".join(line["correct"] for line in lines[:1])
-    for line in lines:
-        images, correct = len(baseline), line["correct"].count("1")
-        differing = sum(a != b for a, b in zip(line["correct"], baseline, strict=True))
-        paired = {"correct": correct, "teacher_correct": baseline.count("1"), "images": images}
-        gain = "" if line is lines[0] else difference(paired | {"only_one_correct": differing})
-        agreement = ", ".join(f"{100 * value:.0f}" for value in line["agreement"])
-        wrong = f"{line['wrong_answers']} of {line['answers']}"
-        scoring = sum(s for phase, s in line["worker_seconds"].items() if "selecting" in phase)
-        cells = [percent(correct, images), gain, agreement, wrong, f"{scoring / 60:.0f}"]
-        rows.append([line["arm"], *cells])
-    header = ["arm", "test accuracy, %", "against random", "validation agreement by iteration, %"]
-    return table([*header, "wrong answers of the teacher", "minutes of scoring"], rows)
-
-
 def main():
     lines = sorted(report.read(report.HERE / "selection.jsonl"), key=lambda line: line["seed"])
-    names = ["random", "margin", "mixed", "augment-random", "augment-paper", "augment-paper-margin"]
+    names = ["random", "margin", "augment-paper"]
     arms = {name: [line for line in lines if line["arm"] == name] for name in names}
     (report.LOG / "results/selection.svg").write_text(plot(arms))
-    sections = {
-        "selection.py": shapes_tables(arms),
-        "selection_imagenette.py": imagenette_table(
-            report.read(report.HERE / "selection_imagenette.jsonl")
-        ),
-    }
     page = report.LOG / "results.md"
-    marks = re.compile(r"(<!-- (selection\w*\.py) -->\n).*?(<!-- end -->)", re.S)
-    page.write_text(marks.sub(lambda m: m[1] + sections[m[2]] + m[3], page.read_text()))
+    marks = re.compile(r"(<!-- selection\.py -->\n).*?(<!-- end -->)", re.S)
+    page.write_text(marks.sub(lambda m: m[1] + shapes_tables(arms) + m[2], page.read_text()))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ def line(arm, seed, accuracy, **others):
         "tries": f"tries {arm}",
         "seed": seed,
         "settings": {},
-        "base": run.BASES["shapes"],
+        "base": run.BASE,
         "steps": 70,
         "minutes": 10,
         "reused": 0.25,
@@ -177,7 +177,7 @@ class Trials(unittest.TestCase):
         self.assertIn(
             "another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})])
         )
-        self.assertIn("SETTINGS", run.incomparable(arms, [gone | {"base": "other"}]))
+        self.assertIn("SHAPES", run.incomparable(arms, [gone | {"base": "other"}]))
 
     def test_the_recorded_trials_are_comparable_with_the_current_arms(self):
         arms = json.loads((run.HERE / "arms.json").read_text())

@@ -21,19 +21,18 @@ import summary
 import text_only
 import workbench
 
-# What each arm adds to the command line, and what it changes in the settings that follow from it.
+# What each arm adds to the command line.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
 # tokens as the two epochs of plain distillation.
 # Plain distillation is the default. The others are given the resolution that it measures.
 ONE_TILE = ["--resolution", workbench.RESOLUTION]
 ARMS = {
-    "plain": ([], {}),
-    "loop": ([*ONE_TILE, "--iterations", 3], {}),
-    "random-sources": ([*ONE_TILE, "--iterations", 3], {"method": {"sources": "random"}}),
-    "paper": ([*ONE_TILE, "--preset", "paper"], {}),
+    "plain": [],
+    "loop": [*ONE_TILE, "--iterations", 3],
+    "paper": [*ONE_TILE, "--preset", "paper"],
 }
 SEEDS = {
-    "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "random-sources": [1], "paper": [1]},
+    "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
     "indoor": {"loop": [1], "plain": [1]},
 }
 
@@ -48,10 +47,10 @@ def train(bench, key, name, student=None):
     Args:
         student: takes the place of the default one, at its own resolution and without a judge.
     """
-    options, changes = ARMS[key["arm"]]
+    options, changes = ARMS[key["arm"]], {}
     if student:
         options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
-        changes = changes | {"method": changes.get("method", {}) | {"scores": "agreement"}}
+        changes = {"method": {"scores": "agreement"}}
     instructions = bench.work / "starting-questions.json"
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [

@@ -1,5 +1,6 @@
 import ComdFormats
 public import ComdKernels
+public import ComdModelTypes
 public import ComdTransformer
 
 /// The number of image tokens matches neither that of images nor that of patches.
@@ -92,14 +93,15 @@ extension Model {
 
   /// The mean loss of the counted tokens and its gradient for every trained tensor.
   public func gradients(
-    of samples: [TrainingInput], trained: TrainedParts, on compute: Compute
+    of samples: [TrainingInput], trained: Trainable, on compute: Compute
   ) throws -> (loss: Double, tokens: Int, gradients: [NamedGradient]) {
     let trainer = Trainer(model: self, trained: trained, compute: compute)
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     let sum = try trainer.gradient(of: samples, into: gradient)
     if sum.tokens > 0 { scale(gradient, by: 1 / Float(sum.tokens), on: compute) }
     let start = trainer.trainedRange.lowerBound
-    let named = layout.parameters.filter { trained.contains($0.part) }.map { parameter in
+    let named = layout.parameters.filter { layout.isTrained($0.part, under: trained) }.map {
+      parameter in
       let range = parameter.range.lowerBound - start..<parameter.range.upperBound - start
       return NamedGradient(name: parameter.name, shape: parameter.shape, values: gradient[range])
     }

@@ -1,4 +1,5 @@
 import ComdKernels
+import ComdModelTypes
 import ComdTransformer
 
 /// Computes gradients, on a thread of its own.
@@ -15,7 +16,7 @@ actor LanguageWorker: GradientWorker {
   private let sample: @Sendable (UInt64) -> TrainingInput
 
   init(
-    model: Model, trained: TrainedParts, sample: @escaping @Sendable (UInt64) -> TrainingInput
+    model: Model, trained: Trainable, sample: @escaping @Sendable (UInt64) -> TrainingInput
   ) throws(KernelError) {
     trainer = Trainer(model: model, trained: trained, compute: try Compute(threads: 1))
     gradient = FloatBuffer(zeros: trainer.trainedRange.count)

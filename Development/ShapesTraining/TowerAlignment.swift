@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 import ComdShapes
 import ComdTransformer
 

@@ -1,4 +1,5 @@
 import ComdKernels
+public import ComdModelTypes
 import ModelTools
 public import ComdTransformer
 
@@ -83,7 +84,7 @@ public struct TrainingCheckpoints {
 /// - Throws: `FormatError` if the checkpoint belongs to another model; `InputError`; `KernelError`;
 ///   `CancellationError` when the task is cancelled, after the state has been saved.
 public func train(
-  _ model: Model, _ trained: TrainedParts, _ course: TrainingCourse,
+  _ model: Model, _ trained: Trainable, _ course: TrainingCourse,
   checkpoints: TrainingCheckpoints,
   sample: @escaping @Sendable (UInt64) -> TrainingInput
 ) async throws {

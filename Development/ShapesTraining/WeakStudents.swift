@@ -49,7 +49,7 @@ extension WorldBuild {
     let encoder = LessonEncoder(tokenizer: tokenizer, sight: .drawing)
     let writer = writer
     for (stage, (samples, part)) in weakStages.enumerated() {
-      let trained: TrainedParts = part == .captions ? .projector : .projectorAndLanguage
+      let trained: Trainable = part == .captions ? .projector : .projectorAndLanguage
       let course = course(
         "\(name)-student-\(stage)", samples: samples, peak: part == .captions ? 2e-3 : 1e-3,
         batch: 16)

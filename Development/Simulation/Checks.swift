@@ -114,7 +114,7 @@ extension Simulator {
     }
     checkAcknowledged()
     checkFinishedResults()
-    for id in world.workload.trainingsWithSteps where store.losses[id] == nil {
+    for id in world.workload.trainings where store.losses[id] == nil {
       violations.append(.learnedNothing(id))
     }
   }

@@ -19,7 +19,7 @@ extension World {
   mutating func addFatalFault(seed: UInt64) {
     var random = SeededRandom(seed: seed, "hopeless")
     guard random.below(6) == 0 else { return }
-    let trainings = workload.trainingsWithSteps.prefix(2)
+    let trainings = workload.trainings.prefix(2)
     guard let training = random.shuffled(Array(trainings)).first else { return }
     let model = random.below(2) == 0 ? workload.teacher : workload.start.student
     switch random.below(6) {

@@ -62,8 +62,8 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case forgetFailures
   /// The process gives the recipe the student's jobs without their results.
   case loseResults
-  /// The last training plan has no steps.
-  case planNoSteps
+  /// The recipe skips its last training run.
+  case skipTraining
   /// The coordinator process drops the reports about broken links.
   case dropLinkReports
   /// Workers report their speed instead of their compute time.

@@ -107,9 +107,8 @@ struct SimulatedRecipe {
     if let begun = store.trainings[id] {
       return .call(.trainingRequested(begun.plan))
     }
-    var plan = workload.plan(id, arguments, after: decision)
-    if bug == .planNoSteps, id == workload.trainingsWithSteps.last { plan.stepsTotal = 0 }
-    return .call(.trainingRequested(plan))
+    if bug == .skipTraining, id == workload.trainings.last { return endPhase() }
+    return .call(.trainingRequested(workload.plan(id, arguments, after: decision)))
   }
 
   private mutating func request(_ store: StoreModel, _ machine: RunMachine) -> [Action] {

@@ -45,11 +45,10 @@ struct Workload: Sendable {
   var start: Decision
   var phases: [Phase]
 
-  /// The training runs that have steps, in order.
-  var trainingsWithSteps: [TrainingID] {
+  /// The training runs, in order.
+  var trainings: [TrainingID] {
     phases.compactMap { phase in
-      guard case .train(let id, let arguments) = phase.work else { return nil }
-      return arguments.steps(samples: 1) > 0 ? id : nil
+      if case .train(let id, _) = phase.work { id } else { nil }
     }
   }
 
@@ -124,14 +123,11 @@ struct Workload: Sendable {
   /// More would only make a history longer.
   private static let samplesMax = 18
 
-  /// A plan without steps stands for a student that the recipe has fitted itself.
   func plan(_ id: TrainingID, _ arguments: TrainingArguments, after decision: Decision)
     -> TrainingPlan
   {
-    let steps = arguments.steps(samples: decision.samples)
-    let fitted = simulatedDigest("fitted", decision.student.words.0, decision.replies.words.0)
-    return TrainingPlan(
-      training: id, model: steps == 0 ? fitted : decision.student, dataset: decision.replies,
-      arguments: arguments, stepsTotal: steps, checkpoint: nil)
+    TrainingPlan(
+      training: id, model: decision.student, dataset: decision.replies, arguments: arguments,
+      stepsTotal: arguments.steps(samples: max(1, decision.samples)), checkpoint: nil)
   }
 }

@@ -61,9 +61,7 @@ extension Workload {
     phases.append(Phase(name: RunPhase("trying"), work: .tryOut(trials)))
     for round in 1...(random.below(8) == 0 ? 3 : 2) {
       var arguments = Self.arguments(&random)
-      if random.below(8) == 0 {
-        arguments.trained = .heads
-      } else if random.below(4) == 0 {
+      if random.below(8) > 0, random.below(4) == 0 {
         arguments.stopsEarly = true
         arguments.epochs = 3
       }

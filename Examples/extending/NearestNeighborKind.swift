@@ -15,11 +15,10 @@ struct NearestNeighborKind: StudentKind {
   private let encoder: ClassifierSettings.Encoder
   private let choices: [String]
 
-  /// Nil unless the run has choices, a single frozen encoder and a single iteration.
+  /// Nil unless the run has choices, a single encoder and a single iteration.
   init?(_ task: PlannedTask) {
     guard let choices = task.definition.choices, task.iterations == 1,
-      let encoders = task.settings.classifier?.encoders, encoders.count == 1,
-      task.settings.finetune.trained == .heads
+      let encoders = task.settings.classifier?.encoders, encoders.count == 1
     else { return nil }
     self.task = task
     self.choices = choices.names
@@ -54,10 +53,11 @@ struct NearestNeighborKind: StudentKind {
       try task.keep(replies, about: evaluated, of: student)
       return student
     }
-    return try await task.adopt(student, iteration: answered.iteration, run)
+    try task.adopt(student, fittedOn: answered)
+    return student
   }
 
-  func describeStudent(of iteration: Int, examples: Int) -> StudentDescription {
+  func describeStudent(of iteration: Int) -> StudentDescription {
     StudentDescription(origin: "A nearest-neighbor classifier, built")
   }
 }

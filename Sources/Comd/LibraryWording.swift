@@ -15,7 +15,6 @@ enum LibraryWording {
     "describe": "descriptions",
     "dir": "folder",
     "fallback": "fallback",
-    "finetune-encoder": "finetunesEncoder",
     "group-by": "grouping",
     "images": "images",
     "instructions": "instructions",

@@ -169,8 +169,9 @@ extension RunStore {
   ///
   /// - Throws: `Budget.End.limit` if there is none.
   func lastIteration(within limit: ReachedLimit) throws -> Int {
-    let trained = try trainings().compactMap(\.export).last?.training
-    guard let trained, trained != .pretraining else { throw Budget.End.limit(limit) }
+    guard let trained = try students().last, trained.iteration > 0 else {
+      throw Budget.End.limit(limit)
+    }
     try setFact(Fact.reachedLimit, limit.name)
     return trained.iteration
   }

@@ -62,23 +62,13 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension RunSettings {
-  /// Makes the student a classifier with a frozen encoder, with the defaults for that.
+  /// Makes the student a classifier. It is fitted and not fine-tuned, so `finetune` is unused.
   public mutating func useClassifier(_ classifier: ClassifierSettings) {
-    removeLoRA()
     self.classifier = classifier
     models.student = .student(path: "")
-    finetune = Self.classifierFinetuneDefault(seed: method.seed)
+    finetune = Self.finetuneDefault(seed: method.seed)
+    usesDefaultLoRA = false
     minSteps.finetune = nil
-  }
-
-  /// Only the heads are trained by default. The other values apply if the encoder is fine-tuned
-  /// too: docs/log/classifier.md.
-  static func classifierFinetuneDefault(seed: UInt64) -> TrainingArguments {
-    var arguments = TrainingArguments(
-      learningRate: 3e-5, warmupRatio: 0.05, epochs: 8, trained: .heads, virtualRanks: 4,
-      checkpointEvery: 100, seed: seed)
-    arguments.augmentation.cropScale = 0.7
-    return arguments
   }
 
   /// Why the run's student cannot be a classifier; nil if it can.
@@ -112,19 +102,4 @@ func readClassifier(_ section: Section, _ places: PathResolver) -> ClassifierSet
     section.note(.notFound(path: encoder.model), "encoder")
   }
   return ClassifierSettings(encoders)
-}
-
-/// - Parameter section: `finetune`.
-func readAugmentation(_ section: Section, into augmentation: inout ImageAugmentation) {
-  section.section("augmentation") { section in
-    section.take("crop_scale", .number(0.05...1), into: &augmentation.cropScale)
-    section.take("flip", .flag, into: &augmentation.flips)
-    section.take("color_jitter", .number(0...1), into: &augmentation.colorJitter)
-  }
-}
-
-extension ImageAugmentation {
-  var members: Members {
-    [("crop_scale", cropScale), ("flip", flips), ("color_jitter", colorJitter)]
-  }
 }

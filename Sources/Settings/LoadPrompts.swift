@@ -8,13 +8,13 @@ extension RunSettings {
   /// - Throws: a problem for each file that is not named after a prompt, cannot be read, or lacks
   ///   something that its role needs.
   public func loadPrompts() throws(SettingsError) -> PromptSet {
-    var set = try ComdSettings.loadPrompts(folder: prompts, preset: preset)
+    var set = try ComdSettings.loadPrompts(folder: prompts, preset: method.preset)
     if task != nil { set.system = "" }
     return set
   }
 
   /// Whether the user has a prompt for one new instruction, but none for a list of them.
-  public var hasOnlySingleAugmentorPrompt: Bool {
+  var hasOnlySingleAugmentorPrompt: Bool {
     guard let prompts else { return false }
     return isFile(prompts + "/" + PromptRole.augmentor.fileName)
       && !isFile(prompts + "/" + PromptRole.augmentorList.fileName)

@@ -60,7 +60,6 @@ extension RunSettings {
         ("projector_learning_rate", finetune.projectorLearningRate),
         ("early_stopping", finetune.stopsEarly), ("save_bf16", finetune.savesBF16),
       ])
-    pin("finetune.augmentation", finetune.augmentation.members)
     let encoders = classifier?.encoders.map { name($0.description) }
     pin("models.student", [("encoder", encoders.map(list))])
     // The commands themselves may change, so that a broken one can be fixed.
@@ -99,15 +98,10 @@ extension RunSettings {
   var competitiveMembers: Members {
     [
       ("max_teacher_requests", method.maxTeacherRequests), ("threshold", method.threshold),
-      ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
-      ("temperature", method.temperature), ("scores", scores.rawValue),
-      ("train_on", trainOn.rawValue), ("samples", samples.rawValue), ("images", images.rawValue),
-      ("judge_attempts", method.judgeAttempts), ("turns", turns.rawValue),
-      ("answers", answers.rawValue), ("check_judge", method.checksJudge),
-      ("max_turns", method.turnsMax), ("max_instruction_chars", method.instructionCharactersMax),
-      ("preset", preset.rawValue), ("sources", method.sources.rawValue),
-      ("judged_answers", method.judgedAnswers.rawValue), ("duplicates", method.duplicates.rawValue),
-      ("instructions_per_request", method.instructionsPerRequest),
+      ("min_new_instructions", method.minNewInstructions), ("temperature", method.temperature),
+      ("scores", method.requestedScores?.rawValue), ("judge_attempts", method.judgeAttempts),
+      ("turns", turns.rawValue), ("answers", answers.rawValue), ("check_judge", method.checksJudge),
+      ("preset", method.preset.rawValue), ("duplicates", method.duplicates.rawValue),
     ]
   }
 }

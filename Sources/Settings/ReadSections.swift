@@ -58,7 +58,12 @@ func readRunSettings(_ root: Section, _ places: PathResolver)
   if hasModels {
     chooseKindOfStudent(root, isTask: isTask, namesStudent: namesStudent, in: &settings)
   }
-  root.section("finetune") { readFineTuning($0, into: &settings) }
+  if settings.classifier == nil {
+    root.section("finetune") { readFineTuning($0, into: &settings) }
+  } else if root.entry("finetune") != nil {
+    let problem = "a classifier is not fine-tuned: remove this, or name a vision-language model"
+    root.note(.conflict(problem), "finetune")
+  }
   return hasModels && data != nil ? settings : nil
 }
 
@@ -143,9 +148,9 @@ private func readData(_ section: Section, _ places: PathResolver, generates: Boo
 
 /// Every other key is about the judge, the augmentor or sampling; `Section.close` reports it.
 private func readTaskMethod(_ section: Section, into settings: inout RunSettings) {
-  settings.scores = .agreement
   settings.answers = .references
   settings.method = Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
+  settings.method.requestedScores = .agreement
   section.take("iterations", .integer(1...1_000), into: &settings.method.iterations)
   readSelection(section, into: &settings.method)
 }
@@ -155,11 +160,8 @@ private func readCompetitiveMethod(_ section: Section, into settings: inout RunS
   section.take("iterations", .integer(0...1_000), into: &settings.method.iterations)
   section.take("temperature", .number(0...10), into: &settings.method.temperature)
   section.take("seed", .seed, into: &settings.method.seed)
-  section.take("max_turns", .integer(1...1_000), into: &settings.method.turnsMax)
   settings.method.maxTeacherRequests = section.value(
     "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange))
-  section.take("train_on", .oneOf, into: &settings.trainOn)
-  section.take("samples", .oneOf, into: &settings.samples)
   section.take("turns", .oneOf, into: &settings.turns)
   section.take("answers", .oneOf, into: &settings.answers)
   readSelection(section, into: &settings.method)
@@ -168,41 +170,22 @@ private func readCompetitiveMethod(_ section: Section, into settings: inout RunS
 }
 
 private func readJudging(_ section: Section, into settings: inout RunSettings) {
-  section.take("scores", .oneOf, into: &settings.scores)
+  let namesJudge = settings.judge != nil
+  settings.method.requestedScores =
+    section.value("scores", .oneOf) ?? (namesJudge ? .expected : nil)
   section.take("threshold", .number(0...10), into: &settings.method.threshold)
   section.take("check_judge", .flag, into: &settings.method.checksJudge)
   // A limit would have to keep requests back for every possible retry.
   if settings.method.maxTeacherRequests != nil { settings.method.judgeAttempts = 1 }
   section.take("judge_attempts", .integer(1...100), into: &settings.method.judgeAttempts)
-
-  let asksForJudge = settings.judge != nil || section.entry("scores") != nil
-  if asksForJudge { settings.method.judgedAnswers = .all }
-  section.take("judged_answers", .oneOf, into: &settings.method.judgedAnswers)
-  // Without a judge, no requests are reserved for one.
-  if settings.scores == .agreement { settings.method.judgedAnswers = .long }
 }
 
 private func readAugmenting(_ section: Section, into settings: inout RunSettings) {
   if let count = section.value("min_new_instructions", .integer(0...10_000_000)) {
     settings.method.minNewInstructions = count
   }
-  section.take("sources", .oneOf, into: &settings.method.sources)
-  section.take("images", .oneOf, into: &settings.images)
   section.take("duplicates", .oneOf, into: &settings.method.duplicates)
-  section.take("max_rouge_l", .number(above: 0, to: 1), into: &settings.method.rougeLMax)
-  section.take(
-    "max_instruction_chars", .integer(1...100_000),
-    into: &settings.method.instructionCharactersMax)
-
-  // The built-in prompt for lists must not take the place of the user's own augmentor.txt.
-  if settings.hasOnlySingleAugmentorPrompt || settings.images == .same {
-    settings.method.instructionsPerRequest = 1
-  }
-  let key = "instructions_per_request"
-  section.take(key, .integer(1...16), into: &settings.method.instructionsPerRequest)
-  if settings.images == .same, settings.method.instructionsPerRequest > 1 {
-    section.note(.conflict("with `images: same`, each source needs its own request: set 1"), key)
-  }
+  settings.method.hasListPrompt = !settings.hasOnlySingleAugmentorPrompt
 }
 
 private func readSelection(_ section: Section, into method: inout Method) {

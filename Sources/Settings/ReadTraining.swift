@@ -3,10 +3,7 @@ import ComdDomain
 
 // The sections `pretrain` and `finetune`.
 
-private func readTraining(
-  _ section: Section, defaults: TrainingArguments,
-  among trainable: [Trainable] = Trainable.allCases.filter { $0 != .heads }
-) -> TrainingArguments {
+private func readTraining(_ section: Section, defaults: TrainingArguments) -> TrainingArguments {
   var arguments = defaults
   section.take("batch_size", .integer(1...1_000_000), into: &arguments.batch)
   section.take("learning_rate", .number(above: 0, to: 1), into: &arguments.learningRate)
@@ -19,7 +16,7 @@ private func readTraining(
   }
   section.take("adam_epsilon", .number(above: 0, to: 1), into: &arguments.epsilon)
   section.take("max_grad_norm", .number(0...1e6), into: &arguments.maxGradNorm)
-  section.take("trainable", .oneOf(trainable), into: &arguments.trained)
+  section.take("trainable", .oneOf(Trainable.allCases), into: &arguments.trained)
   section.take("virtual_ranks", .integer(1...4_096), into: &arguments.virtualRanks)
   section.take("save_steps", .integer(1...1_000_000), into: &arguments.checkpointEvery)
   section.take("gradient_checkpointing", .flag, into: &arguments.gradientCheckpointing)
@@ -49,11 +46,6 @@ func readPretraining(
 
 func readFineTuning(_ section: Section, into settings: inout RunSettings) {
   readMinSteps(section, into: &settings.minSteps.finetune)
-  if settings.classifier != nil {
-    settings.finetune = readTraining(section, defaults: settings.finetune, among: [.heads, .all])
-    readAugmentation(section, into: &settings.finetune.augmentation)
-    return
-  }
   let lora = LoRAChoice(section)
   let defaults =
     settings.task == nil
@@ -144,7 +136,6 @@ extension Trainable {
     case .projectorAndLanguage: "projector-and-language"
     case .all: "all"
     case .visionAndProjector: "vision-and-projector"
-    case .heads: "heads"
     }
   }
 }

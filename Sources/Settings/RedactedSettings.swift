@@ -29,7 +29,7 @@ extension RunSettings {
     lines.append("max_new_tokens: " + mapping(maxTokens.members))
     lines += ["pretrain:", block(pretrain.members)]
     if let steps = minSteps.pretrain { lines.append("  min_steps: \(steps)") }
-    lines += fineTuningLines
+    if classifier == nil { lines += fineTuningLines }
     if let prompts { lines.append("prompts: \(quoted(prompts))") }
     if let budget { lines.append("budget: \(budget)") }
     lines.append("verify: \(verify * 100) %")
@@ -59,9 +59,7 @@ extension RunSettings {
   private var fineTuningLines: [String] {
     var lines = ["finetune:", block(finetune.members)]
     if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
-    if classifier != nil {
-      lines.append("  augmentation: " + mapping(finetune.augmentation.members))
-    } else if task != nil {
+    if task != nil {
       lines += ["  early_stopping: \(finetune.stopsEarly)", "  save_bf16: \(finetune.savesBF16)"]
       if finetune.adapters == nil { lines.append("  lora: false") }
     }
@@ -145,14 +143,8 @@ extension RunSettings {
     return mapping(dataMembers(writingPaths: quoted) + unpinned)
   }
 
-  /// The default keys for judging are omitted, because they would override what `models.judge`
-  /// implies if the user adds that to the file.
   private var methodText: String {
-    guard task == nil else { return mapping(methodMembers) }
-    let judgesByDefault =
-      judge == nil && preset != .paper && scores == .expected && method.judgedAnswers == .long
-    let omitted = judgesByDefault ? ["scores", "judged_answers"] : []
-    return mapping(methodMembers + competitiveMembers.filter { !omitted.contains($0.key) })
+    mapping(task == nil ? methodMembers + competitiveMembers : methodMembers)
   }
 }
 

@@ -32,12 +32,6 @@ public struct RunSettings: Hashable, Sendable {
   public var task: TaskSettings?
   public var reading = ReadingSettings()
   public var method: Method
-  /// Chooses the built-in prompts. `use(_:)` also applies its other settings.
-  public private(set) var preset = MethodPreset.standard
-  public var scores = ScoreSource.expected
-  public var trainOn = TrainingScope.all
-  public var samples = SampleFormat.singleTurn
-  public var images = ImageSource.fresh
   public var turns = TurnHandling.context
   public var answers = AnswerSource.teacher
   public var filters = FilterSettings()
@@ -66,22 +60,13 @@ public struct RunSettings: Hashable, Sendable {
     finetune = Self.finetuneDefault(seed: method.seed)
   }
 
-  /// Changes the default settings of the method to those of a preset.
+  /// Chooses a preset, and sets its defaults for the keys that may override it.
   public mutating func use(_ preset: MethodPreset) {
-    self.preset = preset
-    switch preset {
-    case .standard: break
-    case .smallTeacher: method.instructionsPerRequest = 1
-    case .paper:
-      trainOn = .new
-      samples = .multiTurn
-      images = .same
-      turns = .split
-      method.minNewInstructions = 0
-      method.judgedAnswers = .all
-      method.instructionsPerRequest = 1
-      method.duplicates = .rougeL
-    }
+    method.preset = preset
+    guard preset == .paper else { return }
+    turns = .split
+    method.minNewInstructions = 0
+    method.duplicates = .rougeL
   }
 
   /// The student's input. A task has this setting in its own section.
@@ -132,7 +117,7 @@ public struct RunSettings: Hashable, Sendable {
       if role != .student, isEndpoint || maxTokens.answer > TokenLimits().answer {
         settings.reasoningTokens = maxTokens.answer
       }
-      settings.usesStructuredOutput = isEndpoint && preset != .smallTeacher
+      settings.usesStructuredOutput = isEndpoint && method.preset != .smallTeacher
       return settings
     }
   }

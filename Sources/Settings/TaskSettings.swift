@@ -103,7 +103,7 @@ extension RunSettings {
   public init(task: TaskSettings, models: ModelsSettings, data: DataSettings) {
     self.init(models: models, data: data, method: Method(iterations: 1, temperature: 0))
     self.task = task
-    scores = .agreement
+    method.requestedScores = .agreement
     answers = .references
     minSteps = Self.taskMinSteps
     maxTokens.answer = task.definition.maxTokens

@@ -54,7 +54,7 @@ extension RunSettings {
     data:
       instructions: \(data.instructions)   # LLaVA JSON, messages, or prompt and completion
       images: \(data.images)
-      captions: \(data.captions ?? "none")           # for pretraining and `images: fresh`
+      captions: \(data.captions ?? "none")           # for pretraining and new instructions
       # conversations: data/conversations.json  # pretrain on these instead of captions
       # max_instructions: 1000              # use a seeded random sample of this size
       # max_captions: 10000
@@ -88,15 +88,12 @@ extension RunSettings {
 
     method:
       iterations: \(method.iterations)
-      # paper follows the paper exactly; small-teacher has prompts for a teacher of under 1B. Keys
-      # that are set below override the preset.
+      # paper follows the paper's method (docs/paper.md); small-teacher has prompts for a teacher of
+      # under 1B. Keys that are set below override the preset.
       # preset: paper
-      # The instructions from which the augmentor writes new ones: difficult (mostly those that the
-      # student fails at), or random.
-      sources: \(method.sources)
-      # instructions_per_request: 4         # in one reply of the augmentor (paper: 1)
-      # The paper's rule instead of `sources`: judge all instructions, and augment the difficult
-      # ones, as many easy ones, and at least this many in total.
+      # The augmentor writes new instructions mostly from those that the student fails at. This
+      # selects the paper's rule instead: judge all instructions, and augment the difficult ones, as
+      # many easy ones, and at least this many in total.
       # min_new_instructions: 6000
       # A limit on the requests of the whole run. If there are more instructions, each iteration
       # selects some: at random, or those on which the student is least sure. See docs/selection.md.
@@ -106,21 +103,14 @@ extension RunSettings {
       # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
       # this threshold (eq. 6).
       threshold: \(method.threshold)
-      max_rouge_l: \(method.rougeLMax)      # reject new instructions this similar to existing ones
       # duplicates: rouge-l   # as in the paper; content-words keeps short questions that differ
       temperature: \(method.temperature)      # sampling temperature
       # expected (from the judge's logprobs), written (parsed from its reply), preference
-      # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
-      # scores: \(scores)
-      # long: short answers are compared directly. The default is all if you set a judge or scores.
-      # judged_answers: long
+      # (pairwise), or agreement (word overlap, no judge): docs/judging.md. If you set this key or
+      # name a judge, short answers are judged too, instead of being compared directly.
+      # scores: \(method.scores)
       check_judge: true     # use agreement instead of a judge that is no better than chance
       # judge_attempts: \(method.judgeAttempts)   # to get a parsable reply; 1 under a limit
-      train_on: \(trainOn)         # all instructions so far; or only the new ones (paper: new)
-      samples: \(samples.rawValue)  # or one conversation per image (paper: multi-turn)
-      # fresh: new instructions are about images that have none yet: the captioned ones or, under a
-      # limit on requests, any in data.images. same (paper): about the image of their source.
-      images: \(images)
       # context: each user message of a record is asked after the record's earlier turns. split
       # (paper): it is asked alone.
       turns: \(turns)
@@ -128,8 +118,6 @@ extension RunSettings {
       # student is trained on them, and the teacher answers the rest.
       answers: \(answers)
       seed: \(method.seed)
-      max_turns: \(method.turnsMax)          # maximum instructions that share a sample
-      max_instruction_chars: \(method.instructionCharactersMax)
 
     # Filters between the teacher's answers and the training data; false disables one. The report
     # counts what each one skipped.

@@ -49,27 +49,18 @@ extension TaskTrial {
 struct ClassifierRunTests {
   private static let choices = "sand,water,grass,stars"
 
-  @Test(
-    "gives the same student with one worker, and with three of which one is killed",
-    arguments: [false, true])
-  func workers(isFineTuned: Bool) async throws {
+  @Test("gives the same student with one worker, and with three of which one is killed")
+  func workers() async throws {
     let trial = try await TaskTrial(images: 400)
-    let config = try trial.classifierConfig(
-      isFineTuned
-        ? "finetune: { trainable: all, num_train_epochs: 3, save_steps: 10, "
-          + "augmentation: { flip: true, color_jitter: 0.1 } }" : "")
+    let config = try trial.classifierConfig("")
     let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
     try await trial.comd("run", "--config", config, "--dir", one, "--workers", "1")
     let report = try trial.report("one")
     let verdict = try #require(report.verdict)
     #expect(verdict.agreement.student.value > 0.9 && verdict.student?.imagesPerSecond ?? 0 > 0)
-    #expect(verdict.classifier?.isFineTuned == isFineTuned)
-    #expect((verdict.agreement.untrained != nil) == isFineTuned)
-    #expect(report.iterations[0].fineTuning?.steps == (isFineTuned ? 57 : 0))
+    #expect(verdict.agreement.untrained == nil && report.iterations[0].fineTuning?.steps == 0)
 
-    let texts =
-      isFineTuned
-      ? ["opened for w2", "durable: fine-tuning 1 step"] : ["durable: phase probing 1", "accepted"]
+    let texts = ["durable: phase probing 1", "accepted"]
     let run = try await trial.comd(
       "run", "--config", config, "--dir", three, "--workers", "3",
       reaction: Reaction(texts: texts) { _ in killWorker("w2", of: three) })
@@ -371,17 +362,14 @@ struct ClassifierRunTests {
   @Test("is refused for free text, and so are options without an effect")
   func refusals() async throws {
     let trial = try await TaskTrial(images: 20)
-    let (encoder, model) = (TaskTrial.models + "/teacher:48", TaskTrial.models + "/student")
+    let encoder = TaskTrial.models + "/teacher:48"
     let logs = try await [
       trial.run("a", "--student", encoder, status: 2),
-      trial.run("b", "--choices", "a,b", "--student", model, "--finetune-encoder", status: 2),
       trial.run(
         "c", "--choices", "a,b", "--student", encoder, "--learning-rate", "1e-4", status: 2),
       trial.run("d", "--choices", "a,b", "--student", encoder + ":9", status: 1),
     ].map(\.log)
-    let expected = [
-      "needs choices", "is for a classifier", "needs --finetune-encoder", "at most 4 layers",
-    ]
+    let expected = ["needs choices", "is not fine-tuned", "at most 4 layers"]
     for (log, text) in zip(logs, expected) { #expect(log.contains(text)) }
   }
 }

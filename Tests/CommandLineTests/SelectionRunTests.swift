@@ -76,7 +76,7 @@ struct SelectionRunTests {
               validation_size: 0 }
       # Of the limit, 8 requests are kept back for retries and 6 for a preview.
       method: { iterations: 3, max_teacher_requests: 164, selection: margin, scores: agreement,
-                instructions_per_request: 1, sources: random }
+                preset: small-teacher }
       max_new_tokens: { answer: 4 }
       evaluate: [ { name: exact-match, path: test.jsonl } ]
       """)

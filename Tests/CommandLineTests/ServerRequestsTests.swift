@@ -1,3 +1,4 @@
+import ComdDistillation
 import ComdSettings
 import Testing
 
@@ -7,13 +8,14 @@ import Testing
 
 @Suite("The estimate of a run's requests to endpoints")
 struct ServerRequestsTests {
-  private func requests(_ method: String, perRequest: Int = 1) throws -> [String: Int] {
-    let settings = try RunSettings.parse(
+  private func requests(_ method: String, inLists: Bool = false) throws -> [String: Int] {
+    var settings = try RunSettings.parse(
       """
       models: { teacher: { endpoint: "http://127.0.0.1:1/v1", model: m }, student: { path: s } }
       data: { instructions: i, images: p }
-      method: { \(method), instructions_per_request: \(perRequest) }
+      method: { \(method) }
       """, file: "/there/cluster.yaml")
+    settings.method.hasListPrompt = inLists
     var inputs = InputReport()
     (inputs.questions, inputs.validation) = (100, 7)
     return Dictionary(
@@ -34,7 +36,7 @@ struct ServerRequestsTests {
 
   @Test("counts one request to the augmentor for each list")
   func lists() throws {
-    let counts = try requests("iterations: 4, scores: agreement", perRequest: 4)
+    let counts = try requests("iterations: 4, scores: agreement", inLists: true)
     #expect(counts == ["teacher": 407, "augmentor": 75])
   }
 

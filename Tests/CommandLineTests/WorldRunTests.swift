@@ -92,7 +92,7 @@ struct WorldRunTests {
   /// The demo's settings, with other data, two iterations and a judge for all answers.
   private func settings(in folder: String, data: String) throws -> String {
     let method = """
-      iterations: 2, min_new_instructions: 12600, turns: split, seed: 1, judged_answers: all, \
+      iterations: 2, min_new_instructions: 12600, turns: split, seed: 1, scores: expected, \
       duplicates: rouge-l
       """
     let demo = top + "/Examples/shapes"

@@ -9,16 +9,17 @@ import Testing
 
 private let benchmark = "evaluate: [ { name: exact-match, path: benchmark.jsonl } ]"
 
-private let judgingOnce = "iterations: 1, judged_answers: all"
+private let judgingOnce = "iterations: 1, scores: expected"
 
-/// A run whose judge also sees short answers, and whose augmentor gets one random source at a time.
+/// A run whose judge also sees short answers, and whose augmentor gets one source at a time.
 private func finished(
   instructions: Int, data: String = "validation_size: 0,", method: String = "iterations: 1",
   extra: String = "",
   reply: @escaping @Sendable (Job) -> String? = \.distinctText,
   change: (inout RunSettings) -> Void = { _ in }
 ) async throws -> (run: MemoryRun, outcome: Outcome) {
-  let method = "judged_answers: all, instructions_per_request: 1, sources: random, " + method
+  let method =
+    "preset: small-teacher, " + (method.contains("scores:") ? "" : "scores: expected, ") + method
   let inputs = try TinyInputs(instructions: instructions, data: data, method: method, extra: extra)
   let run = try MemoryRun(inputs, Workers(saying: reply))
   change(&run.settings)

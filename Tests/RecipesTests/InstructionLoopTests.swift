@@ -31,13 +31,13 @@ extension MemoryRun {
 @Suite("A run with a few instructions and many images")
 struct FewInstructionsTests {
   /// A list of 4 takes 5 requests with its answers. Validation gets 60, and each iteration 170.
-  private func run(data: String = "", sources: SourceRule = .random) throws
+  private func run(data: String = "") throws
     -> MemoryRun
   {
     try MemoryRun(
       TinyInputs(
         instructions: 8, unusedImages: 100, data: data,
-        method: "iterations: 2, max_teacher_requests: 400, sources: \(sources)"))
+        method: "iterations: 2, max_teacher_requests: 400"))
   }
 
   private func validationImages(of run: MemoryRun) -> [Digest] {
@@ -80,7 +80,7 @@ struct FewInstructionsTests {
 
   @Test("writes most new instructions from those that the student fails at")
   func failures() async throws {
-    let run = try run(sources: .difficult)
+    let run = try run()
     run.workers = Workers { job in
       if job.role == .augmentor { return job.plausibleResult.text }
       return job.role == .student && job.label.index > 100 ? "blue" : "red"
@@ -130,11 +130,10 @@ struct RequestLimitTests {
   func total(preset: MethodPreset, size: (limit: Int, iterations: Int)) async throws {
     // The paper's rule writes at most one instruction from each, so it needs more to begin with.
     let share = size.limit / size.iterations
-    let sources: SourceRule = preset == .standard ? .difficult : .random
     let inputs = try TinyInputs(
       instructions: preset == .paper ? share : share / 2, unusedImages: 100,
       method: """
-        preset: \(preset.rawValue), iterations: \(size.iterations), sources: \(sources), \
+        preset: \(preset.rawValue), iterations: \(size.iterations), \
         max_teacher_requests: \(size.limit)
         """)
     for isLong in [false, true] {

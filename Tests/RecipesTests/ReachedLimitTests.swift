@@ -83,7 +83,7 @@ struct ReachedLimitTests {
   @Test("does not take the limit for a failure of the judge")
   func judge() async throws {
     let inputs = try TinyInputs(
-      instructions: 30, data: "validation_size: 0,", method: "iterations: 2, judged_answers: all")
+      instructions: 30, data: "validation_size: 0,", method: "iterations: 2, scores: expected")
     let run = try MemoryRun(inputs, Workers(limit: 31))
     let outcome = try await run.finish()
     #expect(outcome.ends(with: .exhausted(afterIteration: 1)))

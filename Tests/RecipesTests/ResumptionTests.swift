@@ -37,11 +37,11 @@ enum Scenario: CaseIterable, Sendable {
     case .bootstrapping:
       try TinyInputs(
         bootstrapping: 3, perImage: 2,
-        method: "iterations: 2, judged_answers: all, instructions_per_request: 1, sources: random")
+        method: "iterations: 2, scores: expected, preset: small-teacher")
     case .lists:
       try TinyInputs(
         instructions: 8, unusedImages: 32,
-        method: "iterations: 2, max_teacher_requests: 240, judged_answers: all, sources: difficult")
+        method: "iterations: 2, max_teacher_requests: 240, scores: expected")
     case .candidates:
       try TinyInputs(
         instructions: 60, data: "validation_size: 0,",
@@ -52,8 +52,7 @@ enum Scenario: CaseIterable, Sendable {
         method: "iterations: 2, selection: margin")
     case .taskWithClassifier:
       try TinyInputs(
-        images: 70, isClassifier: true, task: "max_teacher_requests: 50", method: "iterations: 2",
-        extra: "finetune: { trainable: all }")
+        images: 70, isClassifier: true, task: "max_teacher_requests: 50", method: "iterations: 2")
     case .activeLearning:
       try TinyInputs(
         images: 100, isClassifier: true, task: "max_teacher_requests: 75",

@@ -122,11 +122,12 @@ struct RunContextTests {
     let id = TrainingID(iteration: 1)
     let plan = TrainingPlan(
       training: id, model: digest(1), dataset: digest(2),
-      arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 0), stepsTotal: 0,
+      arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 0), stepsTotal: 1,
       checkpoint: nil)
-    try bench.store.commit([.trainingPlanned(plan)])
+    let export = TrainingExport(training: id, model: digest(3), weights: digest(4))
+    try bench.store.commit([.trainingPlanned(plan), .trainingFinished(export)])
     for _ in 0..<2 {
-      #expect(try await bench.start().train(id) { throw Interrupted() } == digest(1))
+      #expect(try await bench.start().train(id) { throw Interrupted() } == digest(3))
     }
   }
 

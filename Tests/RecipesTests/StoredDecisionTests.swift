@@ -17,15 +17,4 @@ struct StoredDecisionTests {
     #expect(try decoded(tied: 3).outcome != nil)
     #expect(throws: DecodingError.self) { try decoded(tied: .max) }
   }
-
-  @Test("about a classifier is refused if its steps would overflow", arguments: [-1, Int.max])
-  func fittedClassifier(samples: Int) throws {
-    func decoded(samples: Int) throws -> FittedClassifier {
-      let digest = Digest(hashing: "model".utf8)
-      let fitted = FittedClassifier(model: digest, dataset: digest, samples: samples)
-      return try JSONDecoder().decode(FittedClassifier.self, from: JSONEncoder().encode(fitted))
-    }
-    #expect(try decoded(samples: 40).samples == 40)
-    #expect(throws: DecodingError.self) { try decoded(samples: samples) }
-  }
 }

@@ -42,22 +42,12 @@ struct TaskRecipeTests {
     #expect(run.events.phases == firstPhases + [.finished])
   }
 
-  @Test("adopts a student without any training step, even if fine-tuning would stop early")
+  @Test("has a classifier as its student without a training run")
   func adopted() async throws {
-    struct Adopting: Recipe {
-      func run(_ run: RunContext, _ inputs: RunInputs) async throws -> Completion {
-        let task = try await planTask(try #require(inputs.settings.task), run, inputs)
-        let student = try await task.adopt(digest(7), iteration: 1, run)
-        throw Adopted(student: student)
-      }
-    }
-    struct Adopted: Error, Equatable { var student: Digest }
-
-    let run = try MemoryRun(Scenario.taskWithVLM.inputs())
-    run.settings.finetune.stopsEarly = true
-    run.recipe = Adopting()
-    await #expect(throws: Adopted(student: digest(7))) { try await run.finish() }
-    #expect(run.events.plans.map(\.stepsTotal) == [0])
+    let run = try MemoryRun(Scenario.taskWithClassifier.inputs())
+    let outcome = try await run.finish()
+    #expect(outcome.students.map(\.iteration) == [1, 2] && run.events.plans.isEmpty)
+    #expect(try await run.finish().students == outcome.students)
   }
 
   @Test("asks the untrained student like a teacher, and no model without the image")
@@ -91,20 +81,19 @@ struct TaskRecipeTests {
     let selecting: [RunPhase] = (1...3).flatMap { [.answering($0), .probing($0)] }
     #expect(
       run.events.phases == [.evaluating(0)] + selecting
-        + [.fineTuning(3), .evaluating(3), .finished])
+        + [.evaluating(3), .finished])
     #expect(outcome.verdict?.classifier != nil && outcome.savedIteration == 3)
     // The classifier's answers come from the features, and need no worker.
     #expect(!run.events.computed.contains { $0.phase == .evaluating(3) })
     #expect(Set(outcome.trainingImages.map(\.digest)).count == outcome.trainingImages.count)
   }
 
-  @Test("fits a classifier on the images of all iterations, whatever `train_on` says")
+  @Test("fits a classifier on the images of all iterations")
   func classifierScope() async throws {
     let run = try MemoryRun(Scenario.activeLearning.inputs())
-    run.settings.trainOn = .new
     let outcome = try await run.finish()
-    let fitted: FittedClassifier? = try run.store().value(RunPhase.probing(3).name)
-    #expect(fitted?.samples == outcome.trainingImages.count)
+    let student = try #require(outcome.students.last)
+    #expect(try run.store().images(learnedBy: student) == Set(outcome.trainingImages.map(\.digest)))
   }
 
   @Test("skips an unreadable image, even if the features of all others are in the ledger")

@@ -20,7 +20,7 @@ struct ClassifierSettingsTests {
   func defaults() throws {
     let settings = try parse()
     #expect(
-      settings.classifier == ClassifierSettings() && settings.finetune.steps(samples: 99) == 0)
+      settings.classifier == ClassifierSettings())
     #expect(try parse(student: "encoder: auto") == settings)
     #expect(try parse(task: "calibration: true").classifier == nil)
     #expect(try parse(student: "path: s").classifier == nil)
@@ -30,16 +30,14 @@ struct ClassifierSettingsTests {
   @Test("name encoders with their resolution and depth, and are written as they are read")
   func encoders() throws {
     let settings = try parse(
-      student: "encoder: [\"org/name@v1:126:4\", \"./own:56\"]",
-      "finetune: { trainable: all, augmentation: { flip: true } }")
+      student: "encoder: [\"org/name@v1:126:4\", \"./own:56\"]")
     let encoders = try #require(settings.classifier?.encoders)
     #expect(encoders.map(\.model) == ["org/name@v1", "/run/own"])
     #expect(encoders.map(\.pixels) == [126, 56] && encoders.map(\.layers) == [4, nil])
-    #expect(settings.finetune.augmentation == ImageAugmentation(cropScale: 0.7, flips: true))
     #expect(try RunSettings.parse(settings.redacted, file: "/run/cluster.yaml") == settings)
     let others = try parse(
-      student: "encoder: [\"org/name@v1:126:4\"]", "finetune: { trainable: all }")
-    #expect(others.pinnedValues.count { settings.pinnedValues[$0] != $1 } == 2)
+      student: "encoder: [\"org/name@v1:126:4\"]")
+    #expect(others.pinnedValues.count { settings.pinnedValues[$0] != $1 } == 1)
   }
 
   @Test(
@@ -47,10 +45,8 @@ struct ClassifierSettingsTests {
     arguments: [
       ("encoder: auto", "calibration: true", "", "a classifier needs choices"),
       ("encoder: []", "choices: [a, b]", "", "1 to 16 encoders"),
-      ("encoder: auto", "choices: [a, b]", "finetune: { trainable: projector }", "heads, all"),
-      ("encoder: auto", "choices: [a, b]", "finetune: { lora: { r: 4 } }", "lora"),
+      ("encoder: auto", "choices: [a, b]", "finetune: { trainable: all }", "is not fine-tuned"),
       ("path: s", "choices: [a, b]", "finetune: { trainable: heads }", "trainable"),
-      ("path: s", "choices: [a, b]", "finetune: { augmentation: { flip: true } }", "augmentation"),
     ])
   func refused(student: String, task: String, more: String, expected: String) {
     let error = #expect(throws: SettingsError.self) {

@@ -12,7 +12,7 @@ let example = """
     instructions: data/llava_instruct_80k.json
     images: data/coco/train2017
     captions: data/blip_captions.json
-  method: { iterations: 4, threshold: 0.33, max_rouge_l: 0.7, temperature: 0.5,
+  method: { iterations: 4, threshold: 0.33, temperature: 0.5,
             judge_attempts: 3, seed: 1 }
   pretrain: { batch_size: 16, learning_rate: 2e-3, warmup_ratio: 0.03, num_train_epochs: 1 }
   finetune: { batch_size: 16, learning_rate: 2e-5, warmup_ratio: 0.03, num_train_epochs: 1,

@@ -13,7 +13,10 @@ struct MethodSettingsTests {
   func presets(preset: MethodPreset) throws {
     let settings = try read("preset: \(preset.rawValue)")
     #expect(settings.method.instructionsPerRequest == (preset == .standard ? 4 : 1))
-    #expect(settings.method.judgedAnswers == (preset == .paper ? .all : .long))
+    #expect(settings.method.judgesShortAnswers == (preset == .paper))
+    #expect(settings.method.joinsTurns == (preset == .paper))
+    #expect(settings.method.trainsOnAllInstructions == (preset != .paper))
+    #expect(settings.method.asksAboutNewImages == (preset != .paper))
     #expect(settings.method.duplicates == (preset == .paper ? .rougeL : .contentWords))
     let hasStandardPrompts = try settings.loadPrompts() == PromptSet()
     #expect(hasStandardPrompts == (preset != .smallTeacher))
@@ -23,8 +26,7 @@ struct MethodSettingsTests {
     "are the same after they are saved and read again", arguments: MethodPreset.allCases,
     [
       "", "max_teacher_requests: 500", "scores: agreement", "scores: written",
-      "images: fresh, instructions_per_request: 7, duplicates: content-words, sources: difficult",
-      "judged_answers: long, duplicates: rouge-l, sources: random",
+      "scores: expected", "duplicates: content-words, turns: context", "duplicates: rouge-l",
     ])
   func roundTrip(preset: MethodPreset, keys: String) throws {
     let settings = try read("preset: \(preset.rawValue), \(keys)")
@@ -45,9 +47,9 @@ struct MethodSettingsTests {
   func judge() throws {
     let withJudge = least.replacing("data:", with: "  judge: { path: j }\ndata:")
     let limited = try read("max_teacher_requests: 500", in: withJudge)
-    #expect(limited.method.judgedAnswers == .all && limited.scores == .expected)
-    #expect(try read("scores: written").method.judgedAnswers == .all)
-    #expect(try read("judged_answers: long", in: withJudge).method.judgedAnswers == .long)
+    #expect(limited.method.judgesShortAnswers && limited.method.scores == .expected)
+    #expect(try read("scores: written").method.judgesShortAnswers)
+    #expect(try !read("scores: agreement", in: withJudge).method.judgesShortAnswers)
     #expect(try read("preset: paper, scores: agreement").method.requestsReservedForJudge == 0)
   }
 
@@ -57,20 +59,12 @@ struct MethodSettingsTests {
     let text = least + "prompts: \(folder.path)\n"
     try folder.write("augmentor.txt", "{task} {question}")
     #expect(try read("", in: text).method.instructionsPerRequest == 1)
-    #expect(try read("instructions_per_request: 3", in: text).method.instructionsPerRequest == 3)
     let own = try PromptSet(replacing: [.augmentor: "{task} {question}"]).augmentor
     #expect(try read("preset: small-teacher", in: text).loadPrompts().augmentor == own)
 
     try folder.write("augmentor_list.txt", "{questions}")
     #expect(try read("", in: text).method.instructionsPerRequest == 4)
     withExtendedLifetime(folder) {}
-  }
-
-  @Test("allow no lists if new instructions are about the images of their sources")
-  func sameImages() throws {
-    #expect(try read("images: same").method.instructionsPerRequest == 1)
-    let found = problems(adding: "method: { images: same, instructions_per_request: 2 }")
-    #expect(found.map(\.key) == ["method.instructions_per_request"])
   }
 
   @Test(

@@ -12,11 +12,9 @@ struct ProblemTests {
     #expect(found.map(\.line) == [10])
     #expect(found.map(\.key) == ["method.threshhold"])
     let known = [
-      "preset", "iterations", "temperature", "seed", "max_turns", "max_teacher_requests",
-      "train_on", "samples", "turns", "answers", "selection", "candidates_per_answer", "scores",
-      "threshold", "check_judge", "judge_attempts", "judged_answers", "min_new_instructions",
-      "sources", "images", "duplicates", "max_rouge_l", "max_instruction_chars",
-      "instructions_per_request",
+      "preset", "iterations", "temperature", "seed", "max_teacher_requests", "turns", "answers",
+      "selection", "candidates_per_answer", "scores", "threshold", "check_judge", "judge_attempts",
+      "min_new_instructions", "duplicates",
     ]
     #expect(found.first?.kind == .unknownKey(nearest: "threshold", allowed: known))
     #expect(
@@ -121,11 +119,8 @@ struct ProblemTests {
       ("method: { threshold: nan }", "method.threshold", "nan"),
       ("method: { threshold: 0x1 }", "method.threshold", "0x1"),
       ("method: { threshold: inf }", "method.threshold", "inf"),
-      ("method: { max_rouge_l: 0 }", "method.max_rouge_l", "0"),
-      ("method: { max_rouge_l: 1.01 }", "method.max_rouge_l", "1.01"),
       ("method: { temperature: -0.1 }", "method.temperature", "-0.1"),
       ("method: { judge_attempts: 0 }", "method.judge_attempts", "0"),
-      ("method: { instructions_per_request: 0 }", "method.instructions_per_request", "0"),
       ("method: { seed: -1 }", "method.seed", "-1"),
       ("method: { seed: 18446744073709551616 }", "method.seed", "18446744073709551616"),
       ("max_new_tokens: { answer: 0 }", "max_new_tokens.answer", "0"),

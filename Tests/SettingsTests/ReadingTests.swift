@@ -47,7 +47,6 @@ struct ReadingTests {
     let settings = try RunSettings.parse(least, file: "/there/cluster.yaml")
     #expect(settings.method.iterations == 4)
     #expect(settings.method.threshold == 0.33)
-    #expect(settings.method.rougeLMax == 0.7)
     #expect(settings.method.temperature == 0.5)
     for (arguments, rate) in [(settings.pretrain, 2e-3), (settings.finetune, 2e-5)] {
       #expect(arguments.batch == 16)
@@ -73,11 +72,9 @@ struct ReadingTests {
           instructions_per_image: 7
         run: r-1
         coordinator: { control: "tcp://[::1]:0", bulk: "tcp://h:2", dashboard: none }
-        method: { iterations: 0, threshold: 1, max_rouge_l: 1, temperature: 0,
-                  judge_attempts: 1, seed: 18446744073709551615, max_turns: 3,
-                  max_instruction_chars: 99, train_on: new, samples: multi-turn,
-                  images: same, turns: split, answers: references, sources: random,
-                  judged_answers: all, duplicates: rouge-l, instructions_per_request: 1 }
+        method: { iterations: 0, threshold: 1, temperature: 0, judge_attempts: 1,
+                  seed: 18446744073709551615, turns: split, answers: references, scores: written,
+                  duplicates: rouge-l }
         filters: { repetition: false, truncated: true, confidence: 0.25, command: "./keep.py" }
         max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
         finetune: { batch_size: 2, learning_rate: 1.5e-3, warmup_ratio: 0, num_train_epochs: 3,
@@ -98,17 +95,10 @@ struct ReadingTests {
     #expect(settings.run == "r-1")
     #expect(settings.coordinator.control.zeroMQ == "tcp://[::1]:*")
     #expect(settings.coordinator.dashboard == nil)
-    var method = Method(
-      iterations: 0, threshold: 1, rougeLMax: 1, temperature: 0, judgeAttempts: 1, seed: .max,
-      turnsMax: 3, instructionCharactersMax: 99)
-    method.sources = .random
-    method.judgedAnswers = .all
+    var method = Method(iterations: 0, threshold: 1, temperature: 0, judgeAttempts: 1, seed: .max)
+    method.requestedScores = .written
     method.duplicates = .rougeL
-    method.instructionsPerRequest = 1
     #expect(settings.method == method)
-    #expect(settings.trainOn == .new)
-    #expect(settings.samples == .multiTurn)
-    #expect(settings.images == .same)
     #expect(settings.turns == .split && settings.answers == .references)
     #expect(settings.filters.thresholds.keys.sorted() == ["confidence", "refusal", "truncated"])
     #expect(settings.filters.thresholds["confidence"] == 0.25)
@@ -147,10 +137,10 @@ struct ReadingTests {
         """, file: "/there/cluster.yaml")
     }
     let paper = try method("preset: paper")
-    #expect((paper.trainOn, paper.samples, paper.images) == (.new, .multiTurn, .same))
     #expect(paper.method.minNewInstructions == 0)
-    let mixed = try method("images: fresh, min_new_instructions: 7, preset: paper")
-    #expect((mixed.trainOn, mixed.images, mixed.method.minNewInstructions) == (.new, .fresh, 7))
+    let mixed = try method("turns: context, min_new_instructions: 7, preset: paper")
+    #expect(
+      mixed.method.joinsTurns && mixed.turns == .context && mixed.method.minNewInstructions == 7)
     #expect(try method("preset: standard") == method(""))
   }
 

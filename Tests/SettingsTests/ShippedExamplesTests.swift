@@ -17,7 +17,7 @@ struct ShippedExamplesTests {
     let isWorld = settings.run == "shapes"
     // One uses the built-in prompts, and one has no images.
     let hasOwnPrompts = settings.run != "real-small"
-    #expect((prompts != (try PromptSet(preset: settings.preset))) == hasOwnPrompts)
+    #expect((prompts != (try PromptSet(preset: settings.method.preset))) == hasOwnPrompts)
     #expect((settings.data.captions != nil) == (settings.run != "real-text"))
     #expect(settings.evaluate.count == 1)
     for model in [settings.models.teacher, settings.models.student] where isWorld {

@@ -65,7 +65,7 @@ struct TaskSettingsTests {
       method: { max_teacher_requests: 1000, preset: paper
       """
     let settings = try RunSettings.parse(loop + " }", file: "/a.yaml")
-    #expect(settings.method.judgedAnswers == .all && settings.scores != .agreement)
+    #expect(settings.method.judgesShortAnswers && settings.method.scores != .agreement)
     #expect(try RunSettings.parse(settings.redacted, file: "/b.yaml").method == settings.method)
     #expect(problems(loop + ", answers: references }").isEmpty)
   }

@@ -224,7 +224,7 @@ private let hunts: [Hunt] = [
     faults: [.loss, .duplication, .delay]),
   Hunt(.forgetFailures, by: .notFinished),
   Hunt(.loseResults, by: .abortedWithoutCause),
-  Hunt(.planNoSteps, by: .learnedNothing),
+  Hunt(.skipTraining, by: .learnedNothing),
   Hunt(.dropLinkReports, by: .unreachableMember),
   Hunt(.reportSpeedAsTime, by: .quickExcluded),
   Hunt(.trustNumbers, by: .overflow, faults: .hostile),

@@ -60,7 +60,6 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
     Attributes:
         student: a model folder, GGUF file or Hub ID. A vision encoder, also as
             `MODEL:PIXELS:LAYERS`, becomes a classifier.
-        finetune_encoder: whether to fine-tune a classifier's encoder, too.
         describe: for a classifier, what classes look like, such as `{"PET": "a plastic bottle"}`.
         iterations: how many times the teacher is asked and the student is trained.
         selection: how later iterations choose their images.
@@ -76,7 +75,6 @@ class TrainingOptions(EndpointOptions, TaskOptions, total=False):
     """
 
     student: StrPath | None
-    finetune_encoder: bool | None
     describe: Mapping[str, str] | None
     iterations: int | None
     selection: Literal["random", "margin"] | None

@@ -52,7 +52,7 @@ struct BenchTrain: ParsableCommand {
     let images = try benchImages(image, model)
     let trainer = Trainer(
       model: model,
-      trained: trainVision ? .all : lora == nil ? .projectorAndLanguage : .projectorAndAdapters,
+      trained: trainVision ? .all : .projectorAndLanguage,
       compute: compute, gradientCheckpointing: gradientCheckpointing)
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     let samples = (0..<batch).map { sequence in

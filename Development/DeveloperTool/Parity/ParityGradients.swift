@@ -17,7 +17,7 @@ struct ParityGradients: ParsableCommand {
     case projectorAndLanguage = "projector-and-language"
     case all
 
-    var parts: TrainedParts {
+    var parts: Trainable {
       switch self {
       case .projector: .projector
       case .projectorAndLanguage: .projectorAndLanguage

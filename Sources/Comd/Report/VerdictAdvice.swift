@@ -1,9 +1,6 @@
-import ComdCoordinatorCore
 import ComdLocations
-import ComdRecipes
 import ComdSettings
 import ComdTasks
-import ComdTransformer
 
 // What the user can do about a verdict.
 
@@ -46,12 +43,6 @@ extension Verdict {
         "The student has not learned the images that the teacher did not answer, and they may be "
           + "of one kind. Its replies are in the run's folder `skipped`. Change the prompt, or "
           + "pass --labels for these images.")
-    }
-    if let classifier, let frozen = agreement.untrained, frozen.count > agreement.student.count {
-      all.append(
-        "The student was better before its encoder was fine-tuned, with \(percent(frozen.value)). "
-          + "Try a lower --learning-rate, or use the frozen encoder: "
-          + "`\(classifier.rerun(as: "frozen")) --student \(shellWord(classifier.chosen.student))`")
     }
     var examples: [(name: String, count: Int)] = classes.map { ($0.name, $0.examples ?? 0) }
     for tag in tags ?? [] { examples.append((tag.name, tag.examples)) }
@@ -142,15 +133,6 @@ extension Verdict {
     var all: [String] = []
     if !classifier.isAutomatic {
       all.append("Let comd choose the encoder: `\(classifier.rerun(as: "auto")) --student auto`")
-    }
-    if !classifier.isFineTuned {
-      let precision = fastestPrecision(allows8Bit: false)
-      let seconds = classifier.fineTuningOperations / operationsPerSecond(precision)
-      all.append(
-        "Fine-tune the encoder, which takes roughly \(clock(seconds)) on this machine: "
-          + "`\(classifier.rerun(as: "finetuned")) "
-          + "--student \(shellWord(classifier.chosen.student)) --finetune-encoder`"
-      )
     }
     return all + [
       "If the answer has to be read or counted, try a vision-language model, which is slower: "

@@ -81,7 +81,8 @@ struct RunForecast {
     let assessed = zip(1..., instructionCounts).map(method.assessedCount).reduce(0, +)
     let judgments = method.requestsForJudgeTrial + Self.judgmentsPerInstruction * assessed
     let validation = settings.data.validationSize(of: firstInstructionCount)
-    return first + validation + answers + written + (settings.scores == .agreement ? 0 : judgments)
+    return first + validation + answers + written
+      + (settings.method.scores == .agreement ? 0 : judgments)
   }
 
   private var generatesInstructions: Bool { settings.instructionsToGenerate != nil }
@@ -103,13 +104,13 @@ struct RunForecast {
     let teacherFlops: Double = teacherCost?.forward(tokens: textTokens) ?? 0
     let decoderFlops = studentCost.decoder(tokens: textTokens)
     // The outputs of a frozen vision encoder are cached, so only a new image costs its FLOPs.
-    let trainsTower = TrainedParts(settings.finetune).contains(.vision)
+    let trainsTower = settings.finetune.trained.includesVision
     let towerFlops = trainsTower ? Double(TrainingPasses.allWeights) * studentCost.tower : 0
     let epochFlops = towerFlops + Double(TrainingPasses.ofDecoder(settings)) * decoderFlops
     let fineTuningFlops = Double(settings.finetune.epochs) * epochFlops
 
     var assessingFlops = decoderFlops
-    let usesJudge = settings.scores != .agreement
+    let usesJudge = settings.method.scores != .agreement
     if usesJudge, let teacherCost {
       let judgments = Self.judgmentsPerInstruction * instructionsPerImage
       assessingFlops += teacherCost.forward(tokens: judgments * Self.typicalJudgmentTokens)
@@ -132,7 +133,7 @@ struct RunForecast {
     let estimate = TimeEstimate(
       trials: [trial], conversations: 0, questions: firstInstructionCount,
       firstInstructions: generatesInstructions ? firstInstructionCount : nil,
-      method: settings.method, trainOn: settings.trainOn)
+      method: settings.method)
     return estimate.all.to
   }
 

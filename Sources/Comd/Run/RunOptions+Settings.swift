@@ -84,16 +84,9 @@ extension RunOptions {
   }
 
   private func applyFineTuning(to settings: inout RunSettings) throws {
-    if finetunesEncoder {
-      guard settings.classifier != nil else {
-        throw ComdError.invalidInput(
-          "--finetune-encoder is for a classifier, and this student is none")
-      }
-      settings.finetune.trained = .all
-    }
     guard let learningRate else { return }
-    if settings.finetune.trained == .heads {
-      throw ComdError.invalidInput("for a classifier, --learning-rate needs --finetune-encoder")
+    guard settings.classifier == nil else {
+      throw ComdError.invalidInput("a classifier is not fine-tuned, so it has no --learning-rate")
     }
     settings.finetune.learningRate = learningRate
   }

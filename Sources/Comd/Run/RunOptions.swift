@@ -57,8 +57,6 @@ public struct RunOptions: Hashable, Sendable {
   /// For a classifier: what some classes look like, where their names say little. A key is a
   /// choice, or `field: value` for a schema. The teacher does not see the descriptions.
   public var descriptions: [String: String] = [:]
-  /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
-  public var finetunesEncoder = false
 
   /// The defaults in which a command differs from `comd run`.
   package struct Defaults: Hashable, Sendable {

@@ -34,7 +34,7 @@ extension Run {
     // Each student is stored once, exported once, and cached by each worker; a checkpoint has the
     // trained weights and two moments, and two are kept while a third arrives.
     let students = (settings.method.iterations + (settings.hasPretraining ? 1 : 0)) * (2 + workers)
-    let needed = 4 * (students * layout.count + 9 * layout.range(of: TrainedParts(arguments)).count)
+    let needed = 4 * (students * layout.count + 9 * layout.range(of: arguments.trained).count)
     let free = Int(freeBytes(at: folder))
     guard free > 0, free < needed else { return }
     throw ComdError.invalidInput(

@@ -42,7 +42,6 @@ struct InputOptions: ParsableArguments {
     options.labels = labels
     options.student = training.student
     options.descriptions = training.descriptions
-    options.finetunesEncoder = training.finetuneEncoder
     options.resolution = training.resolution
     options.learningRate = training.learningRate
     options.grouping = training.groupBy
@@ -64,8 +63,6 @@ struct StudentOptions: ParsableArguments {
       """,
     completion: .file())
   var student: String?
-  @Flag(help: "For a classifier: also fine-tune its encoder, which takes much longer.")
-  var finetuneEncoder = false
   // A class may begin with a minus sign.
   @Option(
     parsing: .unconditionalSingleValue,

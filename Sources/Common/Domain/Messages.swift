@@ -159,7 +159,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
 }
 
 /// The wire protocol version; incremented with every incompatible change.
-public let protocolVersion = 18
+public let protocolVersion = 19
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -1,11 +1,3 @@
-/// The setting `trainable`: which weights are trained. All others are frozen.
-public enum Trainable: Int, Hashable, Codable, Sendable, CaseIterable {
-  case projector, projectorAndLanguage, all, visionAndProjector
-  /// Only the heads of a classifier are trained. They are fitted in closed form, so the training
-  /// run has no steps.
-  case heads
-}
-
 /// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
 public struct TrainingArguments: Hashable, Codable, Sendable {
   /// The global batch size, over all virtual ranks.
@@ -35,8 +27,6 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   public var gradientFormat: FloatFormat = .f32
   /// LoRA adapters to train instead of the language model's weights; nil trains the weights.
   public var adapters: LoRAConfig?
-  /// How a classifier's images are varied from epoch to epoch.
-  public var augmentation = ImageAugmentation()
   /// With `adapters`, the learning rate of the projector; nil for `learningRate`.
   public var projectorLearningRate: Double?
   /// Whether each epoch has its own learning rate cycle and ends with a validation step, after
@@ -76,7 +66,7 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
 
   /// The most steps over `samples` samples: the last batch of an epoch may be smaller.
   public func steps(samples: Int) -> Int {
-    trained == .heads ? 0 : epochs * ((samples + batch - 1) / batch + (stopsEarly ? 1 : 0))
+    epochs * ((samples + batch - 1) / batch + (stopsEarly ? 1 : 0))
   }
 
   /// More epochs on a small dataset would only memorize it.

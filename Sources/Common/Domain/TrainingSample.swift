@@ -17,9 +17,6 @@ public struct TrainingSample: Hashable, Sendable {
   /// The continuations, which do not attend to each other: independent single-turn instructions
   /// about one image, which is encoded once.
   public var branches: [[SamplePart]]
-  /// For a classifier, the target probability of each class of each head; otherwise empty.
-  public var classProbabilities: [Float] = []
-
   /// Whether it measures the validation loss, and is not trained on.
   public var isValidation = false
 

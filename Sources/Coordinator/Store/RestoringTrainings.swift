@@ -38,7 +38,8 @@ extension Database {
       var plan = try TrainingPlan(
         training: training, model: fields.digest(0), dataset: fields.digest(1),
         arguments: fields.decoded(2, decodeTrainingArguments),
-        stepsTotal: fields.integer(3, in: .steps), checkpoint: newestCheckpoint(of: training))
+        stepsTotal: fields.integer(3, in: 1...ClosedRange.steps.upperBound),
+        checkpoint: newestCheckpoint(of: training))
       plan.rollbackGeneration = try fields.word(4)
       return plan
     }

@@ -58,7 +58,7 @@ public func admit(
       guard let reply = proposal.reply else { throw .failed }
       if proposal.isTruncated { throw .form("truncated") }
       let text = try cleanProposal(
-        reply, like: source.text, charactersMax: method.instructionCharactersMax)
+        reply, like: source.text, charactersMax: Method.instructionCharactersMax(like: source.text))
       if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {
         throw .form("repeats the prompt")
       }

@@ -5,9 +5,9 @@ public import ComdDomain
 extension Method {
   /// The size of a sample that is assessed only for the report.
   static let reportedAssessments = 20...500
-  /// The size of the sample in which `SourceRule.difficult` looks for failures, in a small run.
+  /// The size of the sample that is searched for failures, in a small run.
   private static let sourceAssessmentsMin = 400
-  /// With `SourceRule.difficult`, one source in this many is random, so that no skill dies out.
+  /// One source in this many is random, so that no skill dies out.
   private static let sourcesPerRandomOne = 4
   /// A few failures, which may be the teacher's own errors, must not decide a whole iteration.
   private static let usesPerFailureMax = 4
@@ -19,7 +19,7 @@ extension Method {
   public func assessedCount(in iteration: Int, cache: Int) -> Int {
     if iteration < iterations {
       if usesPapersRule(cache: cache) { return cache }
-      if minNewInstructions == nil, sources == .difficult {
+      if minNewInstructions == nil {
         return min(cache, max(Self.sourceAssessmentsMin, cache / 10))
       }
     }
@@ -36,7 +36,8 @@ extension Method {
 
   /// The sources of an iteration's new instructions, with the most important ones first.
   ///
-  /// With `minNewInstructions`, they are chosen as in the paper, and otherwise by `sources`.
+  /// With `minNewInstructions`, they are chosen as in the paper, and otherwise mostly from the
+  /// student's failures.
   ///
   /// - Parameters:
   ///   - count: how many are wanted; nil for as many as the user has instructions. The paper's rule
@@ -64,7 +65,7 @@ extension Method {
     let total = count ?? imported.count
     let mayRepeat = count != nil || instructionsPerRequest > 1
     let available = difficult.count * (mayRepeat ? Self.usesPerFailureMax : 1)
-    let wanted = sources == .difficult ? total - total / Self.sourcesPerRandomOne : 0
+    let wanted = total - total / Self.sourcesPerRandomOne
     let failures = random.dealing(min(wanted, available), from: difficult)
     let taken = mayRepeat ? [] : Set(failures)
     let others = random.dealing(

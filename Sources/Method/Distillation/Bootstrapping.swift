@@ -80,7 +80,8 @@ public func admitFirstInstructions(
     do throws(ProposalRejection) {
       guard let raw = reply.text else { throw .failed }
       if reply.isTruncated { throw .form("truncated") }
-      let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
+      let text = try cleanProposal(
+        raw, like: "", charactersMax: Method.instructionCharactersMax(like: ""))
       let (preamble, rest) = prompts.bootstrapText(for: reply.type)
       if isEcho(text, of: preamble + "\n" + rest) { throw .form("repeats the prompt") }
       try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))

@@ -13,14 +13,14 @@ public enum DuplicateRule: String, Hashable, Codable, Sendable, CaseIterable {
 /// Whether two instructions with a high ROUGE-L nevertheless ask for different things.
 ///
 /// - Parameter texts: the `sentences` of both.
-private func differInContent(_ texts: [[[String]]], rougeLMax: Double) -> Bool {
+private func differInContent(_ texts: [[[String]]]) -> Bool {
   let shortWordsMax = 16
   let shared = Set(texts[0]).intersection(texts[1])
   let own = texts.map { Array($0.filter { !shared.contains($0) }.joined()) }
   // One only adds a sentence to the other.
   if own.contains(where: \.isEmpty) { return false }
   if own.contains(where: { $0.count <= shortWordsMax }) { return own[0] != own[1] }
-  return rougeL(own[0], own[1]) < rougeLMax
+  return rougeL(own[0], own[1]) < Method.rougeLMax
 }
 
 /// The content words of each sentence.
@@ -41,7 +41,7 @@ struct SimilarityIndex {
     var sentences: [[String]] = []
   }
 
-  private let limit: Double
+  private let limit = Method.rougeLMax
   private let rule: DuplicateRule
   private var entries: [[Digest]: [Entry]] = [:]
   private var numbers: [String: UInt32] = [:]
@@ -49,7 +49,6 @@ struct SimilarityIndex {
   /// - Parameter images: only instructions about these images are indexed; text-only instructions
   ///   are compared with one another.
   init(of instructions: [Instruction], images: Set<[Digest]>, method: Method) {
-    limit = method.rougeLMax
     rule = method.duplicates
     for instruction in instructions where images.contains(instruction.images) {
       entries[instruction.images, default: []].append(entry(instruction.text, instruction.id))
@@ -70,7 +69,7 @@ struct SimilarityIndex {
     for old in entries[images, default: []] {
       let value = similarity(new, old)
       guard value >= limit, value > nearest?.rougeL ?? 0 else { continue }
-      if rule == .contentWords, differInContent([new.sentences, old.sentences], rougeLMax: limit) {
+      if rule == .contentWords, differInContent([new.sentences, old.sentences]) {
         continue
       }
       nearest = (old.id, value)

@@ -13,53 +13,6 @@ public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
   case agreement
 }
 
-/// The answers that the judge is asked about: `method.judged_answers` in `cluster.yaml`.
-public enum JudgedAnswers: String, Hashable, Codable, Sendable, CaseIterable {
-  /// An answer of a few words is compared with the teacher's directly, which costs no request.
-  case long
-  /// All that differ from the teacher's. A limit on requests then has to cover the judge.
-  case all
-}
-
-/// The instructions from which the augmentor writes new ones: `method.sources` in `cluster.yaml`.
-public enum SourceRule: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Mostly those that the student has failed at, and some random ones.
-  case difficult
-  /// Random ones, whatever the student answers.
-  case random
-}
-
-/// The instructions that an iteration fine-tunes on: `method.train_on` in `cluster.yaml`.
-public enum TrainingScope: String, Hashable, Codable, Sendable, CaseIterable {
-  /// The instructions of all iterations so far, which prevents catastrophic forgetting.
-  case all
-  /// Only the instructions that are new in this iteration, as in the paper.
-  case new
-}
-
-extension TrainingScope {
-  /// The iterations whose tuning pools make up the training data of `iteration`.
-  public func iterations(upTo iteration: Int) -> ClosedRange<Int> {
-    (self == .all ? 1 : iteration)...iteration
-  }
-}
-
-/// Where the images of new instructions come from: `method.images` in `cluster.yaml`.
-public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Images that have no instruction yet, until they run out.
-  case fresh
-  /// The images of their source instructions, as in the paper.
-  case same
-}
-
-/// How an image's instructions form a training sample: `method.samples` in `cluster.yaml`.
-public enum SampleFormat: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Independent turns that share the image as their prefix and do not attend to each other.
-  case singleTurn = "single-turn"
-  /// The turns of one conversation, as in the paper.
-  case multiTurn = "multi-turn"
-}
-
 /// What a multi-turn record of the instruction file becomes: `method.turns` in `cluster.yaml`.
 public enum TurnHandling: String, Hashable, Codable, Sendable, CaseIterable {
   /// One instruction per user message, with the earlier turns and their answers as its context.
@@ -76,7 +29,8 @@ public enum AnswerSource: String, Hashable, Codable, Sendable, CaseIterable {
   case references
 }
 
-/// A preset for the method's settings. The raw value is the name in `cluster.yaml`.
+/// A variant of the method: `method.preset` in `cluster.yaml`. An extension of `Method` has what it
+/// decides.
 public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
   /// The settings that gave the best accuracy: docs/results.md.
   case standard
@@ -90,35 +44,31 @@ public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
 ///
 /// - Source: Li et al. 2023, sections 3.3 and 4.1.3.
 public struct Method: Hashable, Codable, Sendable {
+  public var preset = MethodPreset.standard
   /// Iterations of the distillation loop.
   public var iterations: Int
   /// τ: an instruction is difficult iff its eq. 6 score reaches this.
   public var threshold: Double
   /// If set, an iteration augments the difficult instructions, as many easy ones, and more of
-  /// those up to this number (paper: 0). Otherwise `sources` decides.
+  /// those up to this number (paper: 0). Otherwise it augments mostly difficult ones.
   public var minNewInstructions: Int?
-  /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
-  public var rougeLMax: Double
   /// Sampling temperature of teacher, judge and augmentor.
   public var temperature: Double
   /// Attempts per order of the answers before an instruction counts as unjudged.
   public var judgeAttempts: Int
   /// The seed from which all random draws of the run are derived; see `Seeds`.
   public var seed: UInt64
-  /// Maximum turns of one conversation when an image's answers are grouped.
-  public var turnsMax: Int
-  /// Maximum characters of a new instruction.
-  public var instructionCharactersMax: Int
 
   // The rest is not in the paper.
 
   /// The most requests to teacher, judge and augmentor together; nil for no limit. A task has its
   /// own.
   public var maxTeacherRequests: Int?
-  public var judgedAnswers = JudgedAnswers.long
-  public var sources = SourceRule.difficult
-  /// How many instructions about one image the augmentor writes in one reply (paper: 1).
-  public var instructionsPerRequest = 4
+  /// The source of scores that the user has asked for, also by naming a judge; nil for neither.
+  public var requestedScores: ScoreSource?
+  /// False if the user has a prompt for one new instruction, but none for a list of them. The
+  /// built-in prompt for lists must not take its place.
+  public var hasListPrompt = true
   public var duplicates = DuplicateRule.contentWords
   public var selection = SelectionRule.random
   /// Candidates that the student answers for each one that is selected; nil for the default.
@@ -128,19 +78,54 @@ public struct Method: Hashable, Codable, Sendable {
 
   public init(
     iterations: Int = 4, threshold: Double = 0.33, minNewInstructions: Int? = nil,
-    rougeLMax: Double = 0.7, temperature: Double = 0.5, judgeAttempts: Int = 3, seed: UInt64 = 1,
-    turnsMax: Int = 8, instructionCharactersMax: Int = 500
+    temperature: Double = 0.5, judgeAttempts: Int = 3, seed: UInt64 = 1
   ) {
     self.iterations = iterations
     self.threshold = threshold
     self.minNewInstructions = minNewInstructions
-    self.rougeLMax = rougeLMax
     self.temperature = temperature
     self.judgeAttempts = judgeAttempts
     self.seed = seed
-    self.turnsMax = turnsMax
-    self.instructionCharactersMax = instructionCharactersMax
   }
+}
+
+// MARK: - What the preset decides
+
+extension Method {
+  /// Whether an iteration fine-tunes on the instructions of all iterations so far, which prevents
+  /// catastrophic forgetting. The paper trains only on the new ones.
+  public var trainsOnAllInstructions: Bool { preset != .paper }
+
+  /// Whether an image's instructions become the turns of one conversation, as in the paper.
+  /// Otherwise they share the image as their prefix, and do not attend to each other.
+  public var joinsTurns: Bool { preset == .paper }
+
+  /// Whether new instructions are about images that have none yet, until those run out. In the
+  /// paper, they are about the images of their sources.
+  public var asksAboutNewImages: Bool { preset != .paper }
+
+  /// How many instructions about one image the augmentor writes in one reply (paper: 1).
+  public var instructionsPerRequest: Int { preset == .standard && hasListPrompt ? 4 : 1 }
+
+  public var scores: ScoreSource { requestedScores ?? .expected }
+
+  /// Whether the judge also gets answers of a few words, which are otherwise compared directly. A
+  /// limit on requests then has to cover the judge.
+  public var judgesShortAnswers: Bool {
+    scores != .agreement && (preset == .paper || requestedScores != nil)
+  }
+}
+
+// MARK: - Limits
+
+extension Method {
+  /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
+  public static let rougeLMax = 0.7
+  /// The most instructions about an image that share a training sample.
+  public static let turnsMax = 8
+
+  /// The most characters of a new instruction. A long source allows a longer one.
+  static func instructionCharactersMax(like source: String) -> Int { max(500, 2 * source.count) }
 }
 
 extension Method {
@@ -158,7 +143,7 @@ extension Method {
   private func addedInstructions(to cache: Int, first: Int, _ shares: RequestShares?) -> Int {
     guard let shares else { return min(cache, minNewInstructions ?? first) }
     if shares.candidates > 0 { return shares.perIteration }
-    let forJudge = judgedAnswers == .all ? judgeShare(of: shares.perIteration) : 0
+    let forJudge = judgesShortAnswers ? judgeShare(of: shares.perIteration) : 0
     let affordable = newInstructions(forRequests: shares.perIteration - forJudge)
     return instructionsPerRequest > 1 ? affordable : min(cache, affordable)
   }

@@ -24,7 +24,7 @@ public struct RequestShares: Hashable, Sendable {
   public init(_ requests: Int, given: Int, method: Method) {
     let requests = max(0, requests - method.requestsReservedForJudge)
     let later = max(0, method.iterations - 1)
-    if method.judgedAnswers == .all {
+    if method.judgesShortAnswers {
       first = min(given, requests / (later + 1))
       perIteration = (requests - first) / max(1, later)
       candidates = 0
@@ -69,12 +69,12 @@ extension Method {
 
   /// What the last iteration keeps for a judge that the user has asked for.
   public var requestsForLastAssessment: Int {
-    judgedAnswers == .all ? requestsPerAssessment * Self.reportedAssessments.lowerBound : 0
+    judgesShortAnswers ? requestsPerAssessment * Self.reportedAssessments.lowerBound : 0
   }
 
   /// What a limit keeps back at the start, for a judge that the user has asked for.
   public var requestsReservedForJudge: Int {
-    judgedAnswers == .all ? requestsForJudgeTrial + requestsForLastAssessment : 0
+    judgesShortAnswers ? requestsForJudgeTrial + requestsForLastAssessment : 0
   }
 
   /// The most that the judge gets of an iteration's requests. The paper's rule needs more, because

@@ -41,7 +41,7 @@ public struct TimeEstimate: Encodable, Equatable, Sendable {
   ///     fixed costs.
   public init(
     trials: [Trial], conversations: Int, questions: Int, firstInstructions: Int? = nil,
-    method: Method, trainOn: TrainingScope
+    method: Method
   ) {
     func time(_ phase: String, _ count: Int, of size: (Trial) -> Int) -> Range {
       guard let last = trials.last, let seconds = last.seconds[phase], size(last) > 0 else {
@@ -66,7 +66,9 @@ public struct TimeEstimate: Encodable, Equatable, Sendable {
       var range = time("assessing", assessed) {
         method.assessedCount(in: method.iterations, cache: $0.questions)
       }
-      if trainOn == .all, old > 0 { range = range + time("tuning", old, of: \.questions) }
+      if method.trainsOnAllInstructions, old > 0 {
+        range = range + time("tuning", old, of: \.questions)
+      }
       if all == old { return range }
       return ["answering", "tuning", "augmenting"].map { time($0, all - old, of: \.questions) }
         .reduce(range, +)

@@ -48,9 +48,6 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
   public var usesClassNames: Bool?
   /// Absent if every image passes through all of the student's layers.
   public var earlyExits: EarlyExits?
-  /// Whether the encoder was fine-tuned after the heads were fitted, and the FLOPs of that.
-  public var isFineTuned = false
-  public var fineTuningOperations = 0.0
   /// Whether the default encoders were searched, and not some that the user has named.
   public var isAutomatic = false
   /// The start of a command that trains another student on the same answers.
@@ -62,8 +59,7 @@ public struct ClassifierReport: Codable, Equatable, Sendable {
   }
 }
 
-/// Where a classifier with a frozen encoder finds its input among the features that a run has
-/// stored.
+/// Where a classifier finds its input among the features that a run has stored.
 public struct StoredFeatures: Hashable, Codable, Sendable {
   /// The feature extractor, and the number of its features.
   public var extractor: Digest

@@ -1430,7 +1430,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[25] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[22] =
 {
   {
     "batch",
@@ -1649,42 +1649,6 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[2
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "crop_scale",
-    21,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_DOUBLE,
-    0,   /* quantifier_offset */
-    offsetof(Comd__TrainingRecipe, crop_scale),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "flips",
-    22,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Comd__TrainingRecipe, flips),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "color_jitter",
-    23,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_DOUBLE,
-    0,   /* quantifier_offset */
-    offsetof(Comd__TrainingRecipe, color_jitter),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "projector_learning_rate",
     24,
     PROTOBUF_C_LABEL_NONE,
@@ -1740,21 +1704,18 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   6,   /* field[6] = beta2 */
   11,   /* field[11] = checkpoint_every */
   8,   /* field[8] = clip_norm */
-  20,   /* field[20] = color_jitter */
-  18,   /* field[18] = crop_scale */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
-  19,   /* field[19] = flips */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
-  23,   /* field[23] = inference_precision */
+  20,   /* field[20] = inference_precision */
   1,   /* field[1] = learning_rate */
   16,   /* field[16] = optimizer_replicas */
   14,   /* field[14] = precision */
-  21,   /* field[21] = projector_learning_rate */
-  24,   /* field[24] = saves_bf16 */
+  18,   /* field[18] = projector_learning_rate */
+  21,   /* field[21] = saves_bf16 */
   12,   /* field[12] = seed */
-  22,   /* field[22] = stops_early */
+  19,   /* field[19] = stops_early */
   9,   /* field[9] = trained */
   10,   /* field[10] = virtual_ranks */
   2,   /* field[2] = warmup_ratio */
@@ -1763,8 +1724,8 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 21, 18 },
-  { 0, 25 }
+  { 24, 18 },
+  { 0, 22 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1774,7 +1735,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  25,
+  22,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   2,  comd__training_recipe__number_ranges,
@@ -2480,22 +2441,20 @@ const ProtobufCEnumDescriptor comd__stop_reason__descriptor =
   comd__stop_reason__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[6] =
+static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[5] =
 {
   { "TRAINED_UNSPECIFIED", "COMD__TRAINED_PART__TRAINED_UNSPECIFIED", 0 },
   { "TRAINED_PROJECTOR", "COMD__TRAINED_PART__TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", "COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_ALL", "COMD__TRAINED_PART__TRAINED_ALL", 3 },
   { "TRAINED_VISION_AND_PROJECTOR", "COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR", 4 },
-  { "TRAINED_HEADS", "COMD__TRAINED_PART__TRAINED_HEADS", 5 },
 };
 static const ProtobufCIntRange comd__trained_part__value_ranges[] = {
-{0, 0},{0, 6}
+{0, 0},{0, 5}
 };
-static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[6] =
+static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[5] =
 {
   { "TRAINED_ALL", 3 },
-  { "TRAINED_HEADS", 5 },
   { "TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_UNSPECIFIED", 0 },
@@ -2508,9 +2467,9 @@ const ProtobufCEnumDescriptor comd__trained_part__descriptor =
   "TrainedPart",
   "Comd__TrainedPart",
   "comd",
-  6,
+  5,
   comd__trained_part__enum_values_by_number,
-  6,
+  5,
   comd__trained_part__enum_values_by_name,
   1,
   comd__trained_part__value_ranges,

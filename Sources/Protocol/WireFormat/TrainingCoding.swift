@@ -35,10 +35,6 @@ extension Wire {
       "optimizer_replicas", \.optimizerReplicas, integer(0...WireLimits.membersMax))
     arguments.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
     arguments.adapters = try field("adapters", \.adapters, optional(adapters))
-    arguments.augmentation = try ImageAugmentation(
-      cropScale: field("crop_scale", \.augmentation.cropScale, real(0.05...1)),
-      flips: field("flips", \.augmentation.flips, flag),
-      colorJitter: field("color_jitter", \.augmentation.colorJitter, real(0...1)))
     arguments.projectorLearningRate = try field(
       "projector_learning_rate", \.projectorLearningRate,
       real(0...1e6).map({ $0 == 0 ? nil : $0 }, { $0 ?? 0 }))

@@ -1,6 +1,6 @@
 public import ComdDomain
 
-private let header = Array("comd-samples-4\n".utf8)
+private let header = Array("comd-samples-5\n".utf8)
 
 /// Encodes training data as a blob. Equal samples give equal bytes and so equal digests.
 public func encode(_ samples: [TrainingSample]) -> [UInt8] {
@@ -18,8 +18,6 @@ public func encode(_ samples: [TrainingSample]) -> [UInt8] {
     write(sample.parts)
     writer.count(sample.branches.count)
     sample.branches.forEach(write)
-    writer.count(sample.classProbabilities.count)
-    for value in sample.classProbabilities { writer.bigEndian(UInt64(value.bitPattern), 4) }
     writer.byte(sample.isValidation ? 1 : 0)
   }
   return writer.bytes
@@ -30,17 +28,11 @@ public func decodeTrainingSamples(_ bytes: [UInt8]) throws(ProtocolError) -> [Tr
   func parts(_ reader: inout ByteReader) throws -> [SamplePart] {
     try reader.list { try SamplePart($0.part(), trained: $0.flag()) }
   }
-  func probability(_ reader: inout ByteReader) throws -> Float {
-    let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
-    guard (0...1).contains(value) else { throw MalformedBytes("invalid probability") }
-    return value
-  }
   do {
     var reader = ByteReader(bytes)
     guard reader.skip(header) else { throw MalformedBytes("unknown format") }
     let samples = try reader.list { reader in
       var sample = try TrainingSample(parts(&reader), branches: reader.list(parts))
-      sample.classProbabilities = try reader.list(probability)
       sample.isValidation = try reader.flag()
       return sample
     }

@@ -47,7 +47,7 @@ extension InstructionData {
           .augmenting(index), requests: new / method.instructionsPerRequest)
         phases.append(augments ? writing : PhaseForecast(.selecting(index)))
       }
-      let trained = settings.trainOn == .all ? total : new
+      let trained = settings.method.trainsOnAllInstructions ? total : new
       phases += [
         PhaseForecast(.answering(iteration), requests: new),
         PhaseForecast(.fineTuning(iteration), coreSeconds: seconds(new: new, trained: trained)),
@@ -55,7 +55,7 @@ extension InstructionData {
       ]
       guard augments else { continue }
       let assessed = method.assessedCount(in: iteration, cache: total)
-      let judgesAll = settings.scores != .agreement && method.judgedAnswers == .all
+      let judgesAll = settings.method.scores != .agreement && method.judgesShortAnswers
       phases.append(
         PhaseForecast(
           .assessing(iteration), requests: judgesAll ? 2 * assessed : 0,

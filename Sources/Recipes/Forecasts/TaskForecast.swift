@@ -56,18 +56,13 @@ package struct TaskForecast {
     let pilotFlops = Double(pilotImages) * (flops.reduce(0, +) - largest)
     let extraction = coreSeconds(
       of: pilotFlops + Double(allImages) * largest, in: settings.answeringPrecision ?? .f32)
-    let passes = settings.finetune.trained == .heads ? 0 : TrainingPasses.allWeights
-    let perSample = coreSeconds(of: Double(passes) * largest, in: settings.models.student.precision)
 
     let last = parameters.hasFixedSize ? iterations : 1
     var phases = [PhaseForecast(.evaluating(0), requests: split.evaluation.count)]
     for iteration in 1...last {
-      let trains = iteration == last || !parameters.selectsBeforeTraining
-      let fineTuning = trains ? perSample * trainedSamples(in: iteration) : 0
       phases += [
         answering(iteration),
         PhaseForecast(.probing(iteration), coreSeconds: iteration == 1 ? extraction : 0),
-        PhaseForecast(.fineTuning(iteration), coreSeconds: fineTuning),
       ]
     }
     let perImage = coreSeconds(of: largest, in: settings.answeringPrecision ?? .f32)

@@ -30,6 +30,8 @@ extension Fact {
   package static let firstInstructions = "first_instructions"
   /// The number of pretraining samples.
   static let pairs = "pretraining_pairs"
+  /// The images that a student without a training run was fitted on.
+  static func fittedImages(iteration: Int) -> String { "fitted_images_\(iteration)" }
   /// The number of truncated teacher answers in the student's training data.
   static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
   static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }

@@ -225,7 +225,7 @@ public final class InputCheck: Sendable {
 
     // The number of samples does not depend on the answers.
     let samples = groupByImage(
-      answered.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
+      answered.map { AnsweredInstruction($0, answer: "?") }, turnsMax: Method.turnsMax,
       iteration: 1, seeds: Seeds(run: settings.method.seed)
     ).count
     let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)

@@ -16,6 +16,7 @@ extension RunStore {
   /// stops before that if reasoning uses up the tokens.
   package func allowsNewTokenLimits() throws -> Bool {
     try phase() != .finished && trainings().allSatisfy { $0.plan.training == .pretraining }
+      && students().allSatisfy { $0.iteration == 0 }
   }
 }
 

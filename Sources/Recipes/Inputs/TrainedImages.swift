@@ -47,8 +47,13 @@ extension RunSettings {
 }
 
 extension RunStore {
-  /// The images that a training run has trained on.
-  func images(trainedOnIn plan: TrainingPlan) throws -> Set<Digest> {
+  /// The images that a student was trained or fitted on in its own iteration.
+  func images(learnedBy student: IterationStudent) throws -> Set<Digest> {
+    let plans = try trainings().map(\.plan)
+    guard let plan = plans.first(where: { $0.training.iteration == student.iteration }) else {
+      let images: [Digest]? = try largeValue(Fact.fittedImages(iteration: student.iteration))
+      return Set(images ?? [])
+    }
     let samples = try decodeTrainingSamples(blobs.read(plan.dataset)).filter { !$0.isValidation }
     return Set(samples.flatMap { Prompt($0.allParts.map(\.part)).images })
   }

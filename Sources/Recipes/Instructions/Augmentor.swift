@@ -166,7 +166,7 @@ struct Augmentor {
       remedies.insert("a higher --max-new-tokens for these truncated replies", at: 0)
     } else if method.duplicates == .rougeL {
       remedies.insert("`method.duplicates: content-words` for short questions", at: 0)
-    } else if inputs.settings.preset == .standard {
+    } else if inputs.settings.method.preset == .standard {
       remedies.insert("`--preset small-teacher` for a very small model", at: 0)
     }
     let example = replies.first.map {

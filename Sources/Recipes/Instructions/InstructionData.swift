@@ -22,7 +22,7 @@ struct InstructionData {
     guard let requests = plan.requests else { return true }
     // A single iteration has no use for difficulties, so it pays only a judge that was asked for.
     let usesDifficulties = method.iterations > 1 || inputs.settings.judge != nil
-    return (requests.augments && usesDifficulties) || method.judgedAnswers == .all
+    return (requests.augments && usesDifficulties) || method.judgesShortAnswers
   }
 
   var allowance: RequestAllowance { RequestAllowance(inputs: inputs, plan: plan.requests) }

@@ -59,7 +59,6 @@ func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan:
   plan.lookalikes = preparation.checkForLookalikes(
     validation: plan.validation.flatMap(\.images) + plan.validationImages,
     training: pool.flatMap(\.images) + plan.laterImages)
-  preparation.warnOfUnusedSettings()
   return (pool, plan)
 }
 
@@ -95,17 +94,6 @@ extension Preparation {
         """)
     }
   }
-
-  /// A config file that comd has saved spells out values that otherwise follow from other keys.
-  fileprivate func warnOfUnusedSettings() {
-    if settings.judge != nil, settings.scores != .agreement, settings.method.judgedAnswers == .long
-    {
-      log.warning("models.judge gets no short answers; for those, set `method.judged_answers: all`")
-    }
-    if settings.hasOnlySingleAugmentorPrompt, settings.method.instructionsPerRequest > 1 {
-      log.warning("your augmentor.txt is not used for lists: set `instructions_per_request: 1`")
-    }
-  }
 }
 
 extension InstructionPlan {
@@ -117,7 +105,7 @@ extension InstructionPlan {
     let method = settings.method
     // Without unused images, further instructions are left to later iterations, if there are any.
     let reusesImages =
-      method.iterations == 1 && settings.images == .fresh && pool.contains { $0.images.count == 1 }
+      method.iterations == 1 && method.asksAboutNewImages && pool.contains { $0.images.count == 1 }
     guard var total = requests?.total, !freshImages.isEmpty || reusesImages else { return }
     let answers = pool.count(where: settings.asksTeacher)
     let perImage = method.instructionsPerRequest

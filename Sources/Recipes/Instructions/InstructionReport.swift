@@ -25,13 +25,13 @@ struct InstructionReport {
     let trial: JudgeTrialResult? = try store.value(RunPhase.checkingJudge.name)
     report.judgeTrial = trial?.outcome.map { .init(scores: $0.used.rawValue, summary: "\($0)") }
     let hasJudge =
-      (trial ?? JudgeTrialResult()).scores(insteadOf: inputs.settings.scores) != .agreement
+      (trial ?? JudgeTrialResult()).scores(insteadOf: inputs.settings.method.scores) != .agreement
 
     for (place, iteration) in report.iterations.enumerated() {
       report.iterations[place].evaluations = try withReferenceScores(
         iteration.evaluations, on: questions, iteration: iteration.index)
       // Only short answers can be graded, and by default the judge does not see those.
-      guard hasJudge, inputs.settings.method.judgedAnswers == .all else { continue }
+      guard hasJudge, inputs.settings.method.judgesShortAnswers else { continue }
       let check = try AnswerKey(store: store).check(
         iteration: iteration.index, assessed: iteration.assessment?.judged ?? 0)
       report.iterations[place].assessment?.judgeTried = check?.pairs

@@ -39,7 +39,8 @@ struct InstructionTeacher {
   func trainingAnswers(to pools: Pools, noting skips: inout SkipReport) throws
     -> [AnsweredInstruction]
   {
-    let instructions = inputs.settings.trainOn == .all ? pools.cache[...] : pools.tuning
+    let instructions =
+      inputs.settings.method.trainsOnAllInstructions ? pools.cache[...] : pools.tuning
     let replies = try run.store.results(of: .teacherAnswers)
     let taught = instructions.compactMap { instruction in
       replies[instruction.id.jobIndex].map { reply in

@@ -93,7 +93,7 @@ struct Judge {
   }
 
   private func needsJudge(_ answer: ReferenceAnswer) -> Bool {
-    method.judgedAnswers == .all || !answer.isShort
+    method.judgesShortAnswers || !answer.isShort
   }
 
   /// Nil if either model has no answer.
@@ -137,7 +137,7 @@ struct Judge {
   ///
   /// - Returns: the configured source of scores, or the one that takes its place.
   private func testedScoreSource(on pools: Pools) async throws -> ScoreSource {
-    let configured = inputs.settings.scores
+    let configured = inputs.settings.method.scores
     guard method.checksJudge, configured != .agreement else { return configured }
     let result = try await run.once(RunPhase.checkingJudge.name) {
       let earlier = try run.store.verdictReserve().trial
@@ -169,7 +169,7 @@ extension RunContext {
     on pairs: [AnswerPair], as array: JobArray, maxMissing: Int? = nil, maxRequests: Int = .max,
     _ inputs: RunInputs
   ) async throws -> JudgeTrialResult {
-    var trial = JudgeTrial(inputs.settings.scores)
+    var trial = JudgeTrial(inputs.settings.method.scores)
     var sent = 0
     while case let questions = trial.nextQuestions(pairs: pairs.count), !questions.isEmpty {
       sent += questions.count

@@ -22,7 +22,8 @@ extension Preparation {
   ) throws -> [Digest] {
     let iterations = settings.method.iterations
     let augments = requests.map { $0.augments && iterations > 0 } ?? (iterations > 1)
-    guard settings.images == .fresh, augments, pool.contains(where: { $0.images.count == 1 })
+    guard settings.method.asksAboutNewImages, augments,
+      pool.contains(where: { $0.images.count == 1 })
     else { return [] }
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
     let names: ArraySlice<String>

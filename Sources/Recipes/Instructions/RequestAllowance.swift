@@ -17,7 +17,7 @@ struct RequestAllowance {
   /// Whether the judge's trial takes at most a quarter of the requests that the first iteration
   /// has left. For a judge that the user has asked for, the requests are reserved.
   func coversJudgeTrial(after pools: Pools) throws -> Bool {
-    guard let total = try totalForTraining(), method.judgedAnswers == .long else { return true }
+    guard let total = try totalForTraining(), !method.judgesShortAnswers else { return true }
     let used = try answers(to: pools.cache) + jobs(.newInstructions(iteration: 0))
     return total - used >= 4 * method.requestsForJudgeTrial
   }

@@ -42,7 +42,7 @@ struct VerdictJudge {
   /// Keeps requests back if the first evaluation shows that many answers will need the judge, and
   /// the judge passes its trial. For a few answers, the limit's spare requests are enough.
   func reserveRequests(before pools: Pools) async throws {
-    guard let plan = data.plan.requests, inputs.settings.scores != .agreement else { return }
+    guard let plan = data.plan.requests, inputs.settings.method.scores != .agreement else { return }
     let _: Reserve = try await run.once(RunPhase.judging(0).name) {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
       let needy = rows.filter { !$0.reference.isShort || !$0.undecided.isEmpty }
@@ -73,7 +73,8 @@ struct VerdictJudge {
   func judgeUndecidedAnswers() async throws {
     let answers = try ValidationAnswers(inputs, plan: data.plan)
     let needy = answers.rows.filter { !$0.undecided.isEmpty }
-    guard answers.savedIteration != nil, !needy.isEmpty, inputs.settings.scores != .agreement else {
+    guard answers.savedIteration != nil, !needy.isEmpty, inputs.settings.method.scores != .agreement
+    else {
       return
     }
     let iteration = answers.lastIteration
@@ -179,7 +180,7 @@ struct VerdictJudge {
   /// How the judge is asked; nil if it has not passed its trial, or is too lenient.
   private func scores(after trial: JudgeTrialResult?) -> ScoreSource? {
     if trial?.outcome?.isLenient == true { return nil }
-    let scores = method.checksJudge ? trial?.outcome?.used : inputs.settings.scores
+    let scores = method.checksJudge ? trial?.outcome?.used : inputs.settings.method.scores
     return scores == .agreement ? nil : scores
   }
 }

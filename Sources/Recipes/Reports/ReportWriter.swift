@@ -85,7 +85,7 @@ extension RunInputs {
     var trainedOn = 0
     for (place, iteration) in report.iterations.enumerated() {
       trainedOn += iteration.fineTuning?.instructions ?? 0
-      if settings.trainingScope == .all {
+      if settings.method.trainsOnAllInstructions {
         report.iterations[place].fineTuning?.instructions = trainedOn
       }
       let truncated = try store.fact(Fact.answersTruncated(iteration: iteration.index))

@@ -28,14 +28,13 @@ struct StudentFolders {
     let best = try store.savedStudent(validation: inputs.validationIndex)
     let template = try store.chatTemplate().map { ["chat_template.jinja": Array($0.utf8)] } ?? [:]
     var trainedOn = try inputs.settings.imagesKnownToStudent()
-    for training in try store.trainings() {
-      guard let export = training.export else { continue }
-      trainedOn.formUnion(try store.images(trainedOnIn: training.plan))
+    for student in try store.students() {
+      trainedOn.formUnion(try store.images(learnedBy: student))
       var ownFiles = template
       if !trainedOn.isEmpty { ownFiles[TrainedImages.fileName] = TrainedImages.encode(trainedOn) }
-      let manifest = try store.adding(ownFiles, to: store.manifest(of: export.model))
-      let place = folder.student(iteration: export.training.iteration)
-      guard export == best else {
+      let manifest = try store.adding(ownFiles, to: store.manifest(of: student.model))
+      let place = folder.student(iteration: student.iteration)
+      guard student == best else {
         try save(manifest, at: place)
         continue
       }
@@ -75,12 +74,12 @@ extension RunStore {
   /// The student that a run saves: the best iteration's, or else the last.
   ///
   /// - Parameter validation: the index of the evaluation set that selects the best iteration.
-  func savedStudent(validation: Int) throws -> TrainingExport? {
-    let students = try trainings().compactMap(\.export)
+  func savedStudent(validation: Int) throws -> IterationStudent? {
+    let students = try students()
     guard let best = try validationHistory(on: validation).bestIteration else {
       return students.last
     }
-    return students.last { $0.training.iteration <= best }
+    return students.last { $0.iteration <= best }
   }
 
   /// The chat template that the student was fine-tuned with; nil with an external trainer.

@@ -95,7 +95,7 @@ struct FeatureExtractor {
 
   /// Removes the extractors' weights from a finished run, unless a student has the same weights.
   static func removeWeights(from store: RunStore) throws {
-    let students = try store.trainings().compactMap(\.export?.model)
+    let students = try store.students().map(\.model)
     let needed = Set(try students.flatMap { try store.manifest(of: $0).files.map(\.sha256) })
     for weights: Digest in try store.value(weightsFact) ?? [] where !needed.contains(weights) {
       try store.blobs.remove(weights)

@@ -16,9 +16,6 @@ struct ProbeExamples {
     var probabilities: [Float]
   }
 
-  /// The targets for fine-tuning are smoothed by this much, because some answers are wrong.
-  private static let labelSmoothing: Float = 0.1
-
   /// The number of classes of each head.
   private let headSizes: [Int]
   private var examples: [Example]
@@ -48,15 +45,6 @@ struct ProbeExamples {
     ProbeTargets(
       sizes: headSizes, classes: classes,
       probabilities: examples.map(\.probabilities))
-  }
-
-  /// The samples on which workers may fine-tune the encoder.
-  var fineTuningSamples: [TrainingSample] {
-    examples.map { example in
-      var sample = TrainingSample([SamplePart(.image(example.image), trained: true)])
-      sample.classProbabilities = zip(headSizes, example.classes).flatMap(Self.smoothedOneHot)
-      return sample
-    }
   }
 
   /// A random sample of at most this many examples.
@@ -94,11 +82,6 @@ struct ProbeExamples {
 
   mutating func remove(_ images: Set<Digest>) {
     examples.removeAll { images.contains($0.image) }
-  }
-
-  private static func smoothedOneHot(size: Int, correct: Int) -> [Float] {
-    let spread = labelSmoothing / Float(size)
-    return (0..<size).map { min(1, spread + ($0 == correct ? 1 - labelSmoothing : 0)) }
   }
 }
 

@@ -62,7 +62,7 @@ extension Probing {
   /// The accuracy that exits may lose, as a fraction; nil if the student must have none.
   private func toleratedLoss(with encoder: Int) -> Double? {
     let hasFixedDepth = features.encoders[encoder].layers != nil
-    guard !hasFixedDepth, task.settings.finetune.trained == .heads else { return nil }
+    if hasFixedDepth { return nil }
     let savesTime = task.plan.split.images >= task.parameters.exitImagesMin
     return savesTime ? task.parameters.exitLossMax : nil
   }

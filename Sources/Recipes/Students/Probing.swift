@@ -13,7 +13,6 @@ import ComdSettings
 import ComdStore
 import ComdTasks
 import ComdTransformer
-import ComdWireFormat
 import Logging
 
 /// Fits a classifier on one iteration's examples: linear heads on the features of a frozen encoder.
@@ -64,7 +63,8 @@ final class Probing {
   /// Fits the heads on all examples, and stores the classifier.
   ///
   /// - Parameter encoder: the index of an encoder that is already chosen; nil searches for one.
-  func fitClassifier(keeping encoder: Int?) async throws -> FittedClassifier {
+  /// - Returns: the digest of its manifest.
+  func fitClassifier(keeping encoder: Int?) async throws -> Digest {
     var opinion = try decidedOpinion()
     let choice =
       if let following = try await followNames(&opinion) {
@@ -85,15 +85,13 @@ final class Probing {
 
     let model = try publish(student, from: extractor)
     try answerValidationSet(as: model, with: student, from: extractor)
-    var outcome = try ProbingOutcome(of: choice, student, model: model, gap: gap, features)
+    var outcome = try ProbingOutcome(of: choice, student, gap: gap, features)
     let found = opinion == nil ? try findDisputes() : nil
     outcome.secondOpinion = opinion ?? found?.opinion
     outcome.disputes = found?.disputes
     try task.store.setValue(ProbingOutcome.fact(iteration: iteration), outcome)
     logStudent(outcome.report)
-
-    let dataset = try task.store.blobs.put(encode(examples.fineTuningSamples))
-    return FittedClassifier(model: model, dataset: dataset, samples: examples.count)
+    return model
   }
 
   private func logStudent(_ report: ClassifierReport) {

@@ -4,31 +4,6 @@ import ComdFormats
 import ComdProbing
 import ComdTasks
 
-/// A classifier with a frozen encoder, and the samples on which that encoder may be fine-tuned. It
-/// is the outcome of the phase `probing`.
-struct FittedClassifier: Codable {
-  var model: Digest
-  /// The digest of the blob with the encoded samples.
-  var dataset: Digest
-  var samples: Int
-}
-
-extension FittedClassifier {
-  private static let samplesRange = 1...1_000_000_000
-
-  /// A run's folder is untrusted, and the number of training steps is computed from `samples`.
-  init(from decoder: any Decoder) throws {
-    let container = try decoder.container(keyedBy: CodingKeys.self)
-    model = try container.decode(Digest.self, forKey: .model)
-    dataset = try container.decode(Digest.self, forKey: .dataset)
-    samples = try container.decode(Int.self, forKey: .samples)
-    guard Self.samplesRange.contains(samples) else {
-      throw DecodingError.dataCorruptedError(
-        forKey: .samples, in: container, debugDescription: "the number of samples is out of range")
-    }
-  }
-}
-
 /// What an iteration's probing leaves for the verdict and the student's card.
 struct ProbingOutcome: Codable {
   var report: ClassifierReport
@@ -36,8 +11,6 @@ struct ProbingOutcome: Codable {
   var encoder: String
   var side: Int
   var layers: Int
-  /// The classifier before any fine-tuning.
-  var model: Digest
   var features: StoredFeatures
   var peakBytes: Int?
   /// Nil unless cross-validation has found one.
@@ -49,7 +22,7 @@ struct ProbingOutcome: Codable {
   static func fact(iteration: Int) -> String { "probing_\(iteration)" }
 
   init(
-    of choice: EncoderChoice, _ student: ProbedStudent, model: Digest, gap: AgreementGap?,
+    of choice: EncoderChoice, _ student: ProbedStudent, gap: AgreementGap?,
     _ store: FeatureStore
   ) throws {
     func describe(_ trial: EncoderSearch.Trial) throws -> ClassifierReport.Trial {
@@ -82,7 +55,6 @@ struct ProbingOutcome: Codable {
       extractor: extractor.model, count: extractor.config.featureCount,
       offset: student.columns.lowerBound)
     peakBytes = try store.cost(of: extractor).peakBytes
-    self.model = model
     self.gap = gap
   }
 }

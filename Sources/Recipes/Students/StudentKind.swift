@@ -24,9 +24,7 @@ protocol StudentKind {
   func prompt(isTrained: Bool) -> TaskPrompt
 
   /// What the verdict and the model card say about an iteration's student.
-  ///
-  /// - Parameter examples: the number of its training examples.
-  func describeStudent(of iteration: Int, examples: Int) throws -> StudentDescription
+  func describeStudent(of iteration: Int) throws -> StudentDescription
 }
 
 /// A kind of student that can be refitted in seconds, and so selects its own training images before

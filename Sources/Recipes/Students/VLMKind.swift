@@ -37,7 +37,7 @@ struct VLMKind: StudentKind {
     return task.definition.prompt(in: template, task.studentPrecision, isFineTuned: isTrained)
   }
 
-  func describeStudent(of iteration: Int, examples: Int) throws -> StudentDescription {
+  func describeStudent(of iteration: Int) throws -> StudentDescription {
     let replies = try task.store.results(
       of: .evaluation(.student, set: task.inputs.validationIndex, iteration: 0))
     return StudentDescription(

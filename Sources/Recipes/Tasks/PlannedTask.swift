@@ -88,16 +88,12 @@ struct PlannedTask: Sendable {
     try store.ledger.keep(derived: Array(zip(addresses, replies)))
   }
 
-  /// Makes a student that this process has fitted the result of an iteration. The coordinator
-  /// records it as a training run without steps.
-  func adopt(_ student: Digest, iteration: Int, _ run: RunContext) async throws -> Digest {
-    let id = TrainingID(iteration: iteration)
-    // Early stopping would add a validation step to each epoch, even without samples.
-    var arguments = settings.finetune
-    arguments.stopsEarly = false
-    return try await run.phase(.fineTuning(iteration)) {
-      try await run.train(id) { try inputs.plan(id, of: student, on: [], arguments) }
-    }
+  /// Makes a student that this process has fitted the result of an iteration.
+  func adopt(_ student: Digest, fittedOn answered: TrainingSet) throws {
+    if try store.students().contains(where: { $0.iteration == answered.iteration }) { return }
+    let images = try answered.examples().map(\.image.digest)
+    try store.setLargeValue(Fact.fittedImages(iteration: answered.iteration), images)
+    try store.addFittedStudent(student, iteration: answered.iteration)
   }
 
   // MARK: Selection

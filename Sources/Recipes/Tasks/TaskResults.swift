@@ -39,7 +39,7 @@ struct TaskResults {
     let labels = task.plan.split.training.compactMap(\.label?.text)
     trainingAnswers = teacherExamples.map(\.answer) + labels
 
-    student = try kind.describeStudent(of: savedIteration, examples: trainingAnswers.count)
+    student = try kind.describeStudent(of: savedIteration)
     evaluated = try answers.evaluatedImages(baseline: student.baseline)
     measuredStudents = try task.store.measuredStudents()
   }

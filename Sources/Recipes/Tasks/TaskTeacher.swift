@@ -32,9 +32,7 @@ struct TaskTeacher {
       try await run.askTeacher(requests(about: new), given: given)
       if iteration == 1, !task.hasValidationSet { try await checkReplies(about: new) }
     }
-    let iterations = task.settings.trainingScope.iterations(upTo: iteration)
-    let trainedOn = images.filter { iterations.contains($0.iteration) }
-    return TrainingSet(trainedOn, iteration: iteration, of: task)
+    return TrainingSet(images, iteration: iteration, of: task)
   }
 
   /// Stops the run if most replies are invalid, as the validation set otherwise does.
@@ -53,12 +51,6 @@ struct TaskTeacher {
       .imageAnswers, for: images.filter { $0.label == nil }, index: \.number, record: { $0.name },
       request: { prompt.request(about: $0.digest, to: teacher) })
   }
-}
-
-extension RunSettings {
-  /// A classifier is fitted from scratch in each iteration, so it needs all answers whatever
-  /// `train_on` says.
-  var trainingScope: TrainingScope { classifier == nil ? trainOn : .all }
 }
 
 /// The images that an iteration trains on. Their answers are read only when a student needs them,

@@ -67,7 +67,7 @@ struct SampleBuilder: Sendable {
   /// Groups answers by their image (eq. 1).
   func drafts(of answers: [AnsweredInstruction], iteration: Int) -> [Draft] {
     let groups = groupByImage(
-      answers, turnsMax: settings.method.turnsMax, iteration: iteration, seeds: seeds)
+      answers, turnsMax: Method.turnsMax, iteration: iteration, seeds: seeds)
     return groups.map { group in
       Draft(
         turns: group.turns, kind: .independentTurns(group.placement), file: AnswerFiltering.source)
@@ -157,7 +157,7 @@ struct SampleBuilder: Sendable {
       return template.trainingSample(draft.turns, system: system)
     case .independentTurns(let placement):
       let group = TurnGroup(turns: draft.turns, placement: placement)
-      if settings.samples == .multiTurn, let conversation = group.conversation {
+      if settings.method.joinsTurns, let conversation = group.conversation {
         return template.trainingSample(conversation, system: system)
       }
       return template.singleTurnSample(draft.turns, system: system)

@@ -95,19 +95,11 @@ extension RunInputs {
   ) throws -> TrainingPlan {
     log.info("\(id): \(samples.count) samples")
     let dataset = try store.blobs.put(encode(samples + validationSamples))
-    return plan(id, of: student, on: dataset, samples: samples.count, arguments)
-  }
-
-  /// The plan that trains a student on stored samples, with the run's seed and precision.
-  func plan(
-    _ id: TrainingID, of student: Digest, on dataset: Digest, samples: Int,
-    _ arguments: TrainingArguments
-  ) -> TrainingPlan {
     var arguments = arguments
     arguments.seed = Seeds(run: settings.method.seed).training(id)
     arguments.precision = settings.models.student.precision
     return TrainingPlan(
       training: id, model: student, dataset: dataset, arguments: arguments,
-      stepsTotal: arguments.steps(samples: samples), checkpoint: nil)
+      stepsTotal: arguments.steps(samples: samples.count), checkpoint: nil)
   }
 }

@@ -74,7 +74,7 @@ actor ModelLibrary {
   {
     loaded.removeAll { $0.digest == digest }
     let isFrozen =
-      arguments.inferencePrecision != .f32 && !TrainedParts(arguments).contains(.vision)
+      arguments.inferencePrecision != .f32 && !arguments.trained.includesVision
     return try Model.load(
       try await path(of: digest), adapters: arguments.adapters, seed: arguments.seed,
       towerCache: features,

@@ -31,13 +31,6 @@ package struct SampleOrder {
     return order[start..<min(start + arguments.batch, samples)]
   }
 
-  /// The random numbers that vary a sample's image: the same on every worker, and new in each
-  /// epoch.
-  func augmentation(of sample: Int, step: Int) -> SeededRandom {
-    SeededRandom(
-      seed: arguments.seed, "augmentation", UInt64(step / stepsPerEpoch * samples + sample))
-  }
-
   /// The samples that one rank computes in `step`; may be empty if there are fewer samples than
   /// ranks.
   mutating func samples(step: Int, rank: Int) -> ArraySlice<Int> {

@@ -78,7 +78,7 @@ public func student(
   read: (Digest) throws -> [UInt8]
 ) throws -> Model {
   let model = try Model.load(base, adapters: plan.arguments.adapters, seed: plan.arguments.seed)
-  let weights = model.parameters[model.layout.range(of: TrainedParts(plan.arguments))]
+  let weights = model.parameters[model.layout.range(of: plan.arguments.trained)]
   try SavedState(bytes: read(checkpoint.state)).restore(weights, read: read)
   return model.endingGeneration(asIn: try decodeTrainingSamples(read(plan.dataset)))
 }

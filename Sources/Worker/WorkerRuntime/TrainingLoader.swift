@@ -22,37 +22,20 @@ struct TrainingLoader: Sendable {
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = blobs.cache.pin(shown)
-    let state: TrainingState
-    if student.config.classifier != nil {
-      let augmentation = plan.arguments.augmentation
-      let inputs = try samples.map { sample -> TrainingState.ClassifierSample in
-        guard let image = sample.images.first else { throw InputError.empty }
-        func load(_ random: inout SeededRandom) throws -> PixelValues {
-          try decode(image, pin) { bytes in
-            try student.classifierInput(bytes, name: image.hex) {
-              $0.augmented(augmentation, using: &random)
-            }
-          }
-        }
-        return (load, sample.classProbabilities)
-      }
-      state = try TrainingState(plan: plan, model: student, samples: inputs, compute: compute)
-    } else {
-      let model = student.endingGeneration(asIn: samples)
-      let encoder = try PromptEncoder(model)
-      let inputs = try samples.map { sample in
-        let encoded = try encoder.read(sample)
-        return TrainingInput(
-          images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
-          prefix: encoded.prefix, branches: encoded.branches)
-      }
-      let training = zip(samples, inputs).filter { !$0.0.isValidation }
-      let validation = zip(samples, inputs).filter(\.0.isValidation)
-      if training.isEmpty { throw InputError.empty }
-      state = TrainingState(
-        plan: plan, model: model, inputs: training.map(\.1), validation: validation.map(\.1),
-        compute: compute)
+    let model = student.endingGeneration(asIn: samples)
+    let encoder = try PromptEncoder(model)
+    let inputs = try samples.map { sample in
+      let encoded = try encoder.read(sample)
+      return TrainingInput(
+        images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
+        prefix: encoded.prefix, branches: encoded.branches)
     }
+    let training = zip(samples, inputs).filter { !$0.0.isValidation }
+    let validation = zip(samples, inputs).filter(\.0.isValidation)
+    if training.isEmpty { throw InputError.empty }
+    let state = TrainingState(
+      plan: plan, model: model, inputs: training.map(\.1), validation: validation.map(\.1),
+      compute: compute)
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {
       try await SavedState(checkpoint, blobs).restore(state.weights, blobs)

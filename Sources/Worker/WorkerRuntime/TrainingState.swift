@@ -1,27 +1,20 @@
 import ComdBlobStore
-package import ComdDomain
+import ComdDomain
 import ComdFormats
 import Foundation
-import ComdInference
 import ComdKernels
-package import ComdTransformer
+import ComdTransformer
 
 /// What a worker needs to compute training steps: model, samples and arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
-  private enum Objective {
-    case nextToken(Trainer, [TrainingInput], validation: [TrainingInput])
-    case classes(ClassifierTrainer, [ClassifierSample])
-  }
-
-  /// An image, varied by a random number generator, and the targets of the heads.
-  typealias ClassifierSample = (load: (inout SeededRandom) throws -> PixelValues, targets: [Float])
-
   let plan: TrainingPlan
   let model: Model
   /// (N): the trained parameters, in the model's own memory.
   let weights: FloatBuffer
-  private let objective: Objective
+  private let trainer: Trainer
+  private let inputs: [TrainingInput]
+  private let validation: [TrainingInput]
   private let groups: [ParameterGroup]
   private var order: SampleOrder
   private let schedule: LearningRateSchedule
@@ -35,44 +28,23 @@ struct TrainingState {
     plan: TrainingPlan, model: Model, inputs: [TrainingInput], validation: [TrainingInput] = [],
     compute: Compute
   ) {
-    let model = model.with(matmul: plan.arguments.matmulFormat)
-    let trainer = Trainer(
-      model: model, trained: TrainedParts(plan.arguments), compute: compute,
-      gradientCheckpointing: plan.arguments.gradientCheckpointing)
-    self.init(plan, model, .nextToken(trainer, inputs, validation: validation))
-  }
-
-  /// For a classifier.
-  init(plan: TrainingPlan, model: Model, samples: [ClassifierSample], compute: Compute) throws {
-    let model = model.with(matmul: plan.arguments.matmulFormat)
-    guard let trainer = ClassifierTrainer(model, compute: compute),
-      samples.allSatisfy({ $0.targets.count == model.config.classifier?.classCount })
-    else { throw OtherTask() }
-    self.init(plan, model, .classes(trainer, samples))
-  }
-
-  private init(_ plan: TrainingPlan, _ model: Model, _ objective: Objective) {
     let arguments = plan.arguments
     self.plan = plan
-    self.model = model
-    self.objective = objective
-    switch objective {
-    case .nextToken(let trainer, let inputs, _):
-      weights = model.parameters[trainer.trainedRange]
-      // The trained weights begin with the projector.
-      let factor = arguments.projectorLearningRate.map { $0 / arguments.learningRate }
-      let projector =
-        factor == nil ? 0 : model.layout.range(of: ParameterLayout.Part.projector).count
-      groups = [
-        ParameterGroup(0..<projector, learningRateFactor: factor ?? 1),
-        ParameterGroup(projector..<weights.count),
-      ]
-      order = SampleOrder(samples: inputs.count, arguments: arguments)
-    case .classes(_, let samples):
-      weights = model.parameters
-      groups = [ParameterGroup(0..<weights.count)]
-      order = SampleOrder(samples: samples.count, arguments: arguments)
-    }
+    self.model = model.with(matmul: arguments.matmulFormat)
+    self.inputs = inputs
+    self.validation = validation
+    trainer = Trainer(
+      model: self.model, trained: arguments.trained, compute: compute,
+      gradientCheckpointing: arguments.gradientCheckpointing)
+    weights = self.model.parameters[trainer.trainedRange]
+    // The trained weights begin with the projector.
+    let factor = arguments.projectorLearningRate.map { $0 / arguments.learningRate }
+    let projector = factor == nil ? 0 : model.layout.range(of: ParameterLayout.Part.projector).count
+    groups = [
+      ParameterGroup(0..<projector, learningRateFactor: factor ?? 1),
+      ParameterGroup(projector..<weights.count),
+    ]
+    order = SampleOrder(samples: inputs.count, arguments: arguments)
     schedule = LearningRateSchedule(
       base: arguments.learningRate, warmupRatio: arguments.warmupRatio,
       stepsTotal: arguments.stopsEarly ? max(1, plan.epochSteps - 1) : plan.stepsTotal)
@@ -109,7 +81,7 @@ struct TrainingState {
     finished: ((Range<Int>, FloatBuffer, LossSum) -> Void)? = nil
   ) throws -> LossSum {
     unreportedSince = unreportedSince ?? .now
-    if plan.isValidation(step: step), case .nextToken(let trainer, _, let validation) = objective {
+    if plan.isValidation(step: step) {
       let own = stride(from: rank, to: validation.count, by: plan.arguments.virtualRanks)
       let sum = try trainer.loss(of: own.map { validation[$0] })
       _ = try trainer.gradient(
@@ -117,25 +89,13 @@ struct TrainingState {
       return sum
     }
     let chosen = order.samples(step: step, rank: rank)
-    return switch objective {
-    case .nextToken(let trainer, let inputs, _):
-      try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
-    case .classes(let trainer, let samples):
-      try trainer.gradient(
-        of: chosen.map { index in
-          var random = order.augmentation(of: index, step: step)
-          return (try samples[index].load(&random), samples[index].targets)
-        }, into: gradient, finished: finished)
-    }
+    return try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
   }
 
   /// The training cost since the last call. All time not spent on gradients counts as exchange.
   mutating func takeCost(threads: Int) -> WorkCost {
     var cost = WorkCost()
-    switch objective {
-    case .nextToken(let trainer, _, _): swap(&cost, &trainer.cost)
-    case .classes(let trainer, _): swap(&cost, &trainer.cost)
-    }
+    swap(&cost, &trainer.cost)
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
     unreportedSince = .now
@@ -179,19 +139,6 @@ struct TrainingStateError: Error, CustomStringConvertible {
 
   var description: String {
     "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
-  }
-}
-
-extension TrainedParts {
-  package init(_ arguments: TrainingArguments) {
-    self =
-      switch arguments.trained {
-      case _ where arguments.adapters != nil: .projectorAndAdapters
-      case .projector, .heads: .projector
-      case .projectorAndLanguage: .projectorAndLanguage
-      case .all: .all
-      case .visionAndProjector: .visionAndProjector
-      }
   }
 }
 

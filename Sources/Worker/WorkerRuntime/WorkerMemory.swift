@@ -43,7 +43,7 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
       + (settings.method.iterations > 0 ? [settings.finetune] : [])
     let needs = recipes.map { arguments in
       outline.trainingMemory(
-        TrainedParts(arguments), rows: max(rows, Trainer.standardRowsPerPass),
+        arguments.trained, rows: max(rows, Trainer.standardRowsPerPass),
         gradientCheckpointing: arguments.gradientCheckpointing,
         adapters: arguments.adapters, on: compute)
     }

@@ -29,19 +29,6 @@ struct TrainingRequestTests {
     #expect(effects.persisted == [.trainingPlanned(plan)] && prepared(effects) == [plan])
   }
 
-  @Test("without steps ends at once with its own model", arguments: [nil, "train"])
-  func noSteps(command: String?) {
-    var driver = Driver(instructions: 0) { $0.fineTuningCommand = command }
-    _ = driver.join(alice)
-    let plan = testPlan(TrainingID(iteration: 1), samples: 0)
-    let student = TrainingExport(training: plan.training, model: plan.model, weights: plan.model)
-    let delivery = Effect.request(.deliverStudent(student))
-    #expect(
-      driver.handle(.trainingRequested(plan))
-        == [.persist(.trainingPlanned(plan)), .persist(.trainingFinished(student)), delivery])
-    #expect(driver.handle(.trainingRequested(plan)) == [delivery])
-  }
-
   @Test("that has finished before a restart only delivers its student")
   func finished() {
     let student = TrainingExport(training: plan.training, model: digest(7), weights: digest(8))

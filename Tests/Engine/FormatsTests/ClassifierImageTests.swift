@@ -29,25 +29,4 @@ struct ClassifierImageTests {
     let file = try #require(gradient(width: 400, height: 300).jpeg(quality: 95))
     #expect(throws: FormatError.self) { try Image.decode(file.dropLast(300), name: "", downTo: 1) }
   }
-
-  @Test(
-    "is augmented by its seed alone, and neither mirrored nor recolored unless that is asked for")
-  func augmentation() {
-    let image = gradient(width: 40, height: 30)
-    func variations(_ augmentation: ImageAugmentation) -> [Image] {
-      (0..<30).map {
-        var random = SeededRandom(seed: UInt64($0))
-        return image.augmented(augmentation, using: &random)
-      }
-    }
-    func isMirrored(_ image: Image) -> Bool { image.pixels[0] > image.pixels[3] }
-    #expect(Set(variations(ImageAugmentation())) == [image])
-    let crops = variations(ImageAugmentation(cropScale: 0.5))
-    #expect(crops == variations(ImageAugmentation(cropScale: 0.5)) && Set(crops).count > 25)
-    #expect(
-      crops.allSatisfy { $0.width * $0.height >= 580 && !isMirrored($0) && $0.pixels[2] == 100 })
-    #expect((5...25).contains(variations(ImageAugmentation(flips: true)).count(where: isMirrored)))
-    let blues = variations(ImageAugmentation(colorJitter: 0.2)).map { $0.pixels[2] }
-    #expect(blues.allSatisfy { $0 >= 80 && $0 <= 120 } && Set(blues).count > 10)
-  }
 }

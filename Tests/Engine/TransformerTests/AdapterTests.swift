@@ -54,7 +54,7 @@ struct AdapterTests {
   }
 
   func gradient(
-    _ model: Model, _ samples: [TrainingInput], _ trained: TrainedParts = .projectorAndAdapters,
+    _ model: Model, _ samples: [TrainingInput], _ trained: Trainable = .projectorAndLanguage,
     threads: Int = 1, gradientCheckpointing: Bool = false
   ) throws -> (sum: LossSum, gradient: [Float]) {
     let trainer = Trainer(
@@ -73,7 +73,7 @@ struct AdapterTests {
     let logitsOff = relativeDifference(logits.array, try store.floats("logits"))
     #expect(logitsOff < 1e-4)
     let (loss, _, gradients) = try model.gradients(
-      of: [golden.sample], trained: .projectorAndAdapters, on: Compute())
+      of: [golden.sample], trained: .projectorAndLanguage, on: Compute())
     #expect(abs(loss - Double(try store.floats("loss")[0])) < 1e-4)
     let expected = store.names.filter { $0.hasPrefix("gradient/") }
     #expect(Set(gradients.map { "gradient/" + $0.name }) == Set(expected))
@@ -94,7 +94,7 @@ struct AdapterTests {
   func curve(name: String) throws {
     let (golden, model, store) = try adapted(name)
     let compute = try Compute()
-    let trainer = Trainer(model: model, trained: .projectorAndAdapters, compute: compute)
+    let trainer = Trainer(model: model, trained: .projectorAndLanguage, compute: compute)
     let before = model.copy()
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var optimizer = OptimizerState(
@@ -109,7 +109,7 @@ struct AdapterTests {
     }
     for parameter in model.layout.parameters {
       let values = model.parameters[parameter.range].array
-      if TrainedParts.projectorAndAdapters.contains(parameter.part) {
+      if [.projector, .adapters].contains(parameter.part) {
         let reference = try store.floats("after/" + parameter.name)
         #expect(relativeDifference(values, reference) < 2e-3, "\(parameter.name)")
       } else {
@@ -157,7 +157,7 @@ struct AdapterTests {
     let other = try Model.load(golden.path, adapters: shape, seed: 6)
     #expect(other.parameters[a.range].array != drawn)
     let (_, gradient) = try gradient(model, [golden.sample])
-    let start = model.layout.range(of: .projectorAndAdapters).lowerBound
+    let start = model.layout.range(of: .projectorAndLanguage).lowerBound
     func part(_ range: Range<Int>) -> ArraySlice<Float> {
       gradient[range.lowerBound - start..<range.upperBound - start]
     }
@@ -176,12 +176,12 @@ struct AdapterTests {
     let again = try gradient(model, samples, threads: 2, gradientCheckpointing: true)
     #expect(one.sum == two.sum && one.gradient == two.gradient)
     #expect(one.sum == again.sum && one.gradient == again.gradient)
-    // Their gradient is the same when the base weights are trained too; when only the projector is
+    // Their gradient is the same when the vision tower is trained too; when only the projector is
     // trained, they backpropagate to it.
     let layout = model.layout
     let all = try gradient(model, samples, .all)
-    let start = layout.range(of: TrainedParts.all).lowerBound
-    let range = layout.range(of: TrainedParts.projectorAndAdapters)
+    let start = layout.range(of: Trainable.all).lowerBound
+    let range = layout.range(of: Trainable.projectorAndLanguage)
     #expect(
       one.gradient == Array(all.gradient[range.lowerBound - start..<range.upperBound - start]))
     let projector = try gradient(model, samples, .projector).gradient
@@ -194,8 +194,8 @@ struct AdapterTests {
     let outline = ModelOutline(model.config)
     let compute = try Compute()
     let plan = outline.trainingMemory(
-      .projectorAndAdapters, rows: 10, adapters: Self.shape("llava-clip"), on: compute)
-    let trained = model.layout.range(of: .projectorAndAdapters).count
+      .projectorAndLanguage, rows: 10, adapters: Self.shape("llava-clip"), on: compute)
+    let trained = model.layout.range(of: .projectorAndLanguage).count
     #expect(plan.weights == 4 * model.parameters.count && plan.trainedWeights == 4 * trained)
     #expect(trained < outline.layout.range(of: .language).count / 2)
     let arena = Arena()
@@ -217,7 +217,7 @@ struct AdapterTests {
     var text = try Golden("llama-bias").model.text
     text.vocabularySize = 1 << 23
     let plan = ModelOutline(.decoder(text)).trainingMemory(
-      .projectorAndAdapters, rows: 10, adapters: LoRAConfig(rank: 2), on: try Compute())
+      .projectorAndLanguage, rows: 10, adapters: LoRAConfig(rank: 2), on: try Compute())
     #expect(plan.weights > 1 << 30 && plan.packed == 0)
   }
 }

@@ -56,27 +56,13 @@ struct ClassifierTests {
         < 1e-5)
   }
 
-  @Test("has the logprobs, the loss and the gradients of transformers", arguments: names)
-  func gradients(name: String) throws {
+  @Test("has the logprobs of transformers", arguments: names)
+  func logprobs(name: String) throws {
     let (model, images) = try (withHeads(name), images("\(name)/pixel_values"))
     let heads = try #require(LinearHeads(model))
     let logprobs = PooledEncoder(model, on: compute).features(of: images)
       .flatMap { heads.logprobs($0, on: compute).joined() }.map { Float($0) }
     #expect(try relativeDifference(logprobs, golden.floats("\(name)/logprobs")) < 1e-5)
-
-    let targets = try golden.floats("\(name)/targets")
-    let gradient = FloatBuffer(zeros: model.parameters.count)
-    gradient.fill(7)
-    let sum = try #require(ClassifierTrainer(model, compute: compute)).gradient(
-      of: [(images[0], Array(targets[..<5])), (images[1], Array(targets[5...]))], into: gradient)
-    #expect(try relativeDifference([Float(sum.loss)], golden.floats("\(name)/loss")) < 1e-5)
-    #expect(sum.tokens == 4)
-    for parameter in model.layout.parameters {
-      let expected = try golden.floats("\(name)/gradient/\(parameter.name)")
-      // The gradient of a key's bias is 0 but for rounding.
-      let difference = relativeDifference(gradient[parameter.range].array, expected, least: 0.01)
-      #expect(difference < 1e-4, "\(parameter.name)")
-    }
   }
 
   @Test(

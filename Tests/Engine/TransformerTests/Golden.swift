@@ -14,19 +14,19 @@ struct Golden {
   let name: String
   let model: Model
   let store: TensorStore
-  let trained: TrainedParts
+  let trained: Trainable
 
   var path: String { "\(fixtures)/\(name)" }
 
   /// - Parameter trained: the parts trained in the 20 steps of its loss curve.
-  init(_ name: String, _ trained: TrainedParts = .all) throws {
+  init(_ name: String, _ trained: Trainable = .all) throws {
     self.name = name
     self.trained = trained
     model = try Model.load("\(fixtures)/\(name)")
     store = try TensorStore(safetensors: "\(fixtures)/\(name)/golden.safetensors")
   }
 
-  static let cases: [(name: String, trained: TrainedParts)] = [
+  static let cases: [(name: String, trained: Trainable)] = [
     ("llama", .all), ("qwen2", .all), ("llava-clip", .projectorAndLanguage),
     ("llava-dinov2", .all), ("llava-linear", .projectorAndLanguage),
     ("llama-bias", .all), ("llava-full", .projectorAndLanguage), ("llama3", .all),

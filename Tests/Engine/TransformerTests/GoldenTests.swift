@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 import ModelTools
 import TestSupport
 import Testing
@@ -50,7 +51,7 @@ struct GoldenTests {
   }
 
   @Test("follows PyTorch's loss over 20 AdamW steps within 1e-4", arguments: Golden.cases)
-  func curve(name: String, trained: TrainedParts) throws {
+  func curve(name: String, trained: Trainable) throws {
     let golden = try Golden(name, trained)
     let compute = try Compute()
     let trainer = Trainer(model: golden.model, trained: trained, compute: compute)

@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 import ModelTools
 import TestSupport
 import Testing
@@ -28,8 +29,8 @@ struct RecomputationTests {
   @Test(
     "give a loss and gradient bit-identical to those with saved activations",
     arguments: ["llama-bias", "gemma3", "qwen2-window", "llava-dinov2", "llava-next"],
-    [TrainedParts.projector, .projectorAndLanguage, .all])
-  func bits(name: String, trained: TrainedParts) throws {
+    [Trainable.projector, .projectorAndLanguage, .all])
+  func bits(name: String, trained: Trainable) throws {
     let golden = try Golden(name)
     let samples = try samples(golden)
     func gradient(gradientCheckpointing: Bool) throws -> (sum: LossSum, gradient: [Float]) {

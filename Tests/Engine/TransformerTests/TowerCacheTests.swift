@@ -45,7 +45,7 @@ struct TowerCacheTests {
   }
 
   private func gradient(
-    _ model: Model, _ trained: TrainedParts = .projectorAndLanguage
+    _ model: Model, _ trained: Trainable = .projectorAndLanguage
   ) throws -> (values: [Float], cost: WorkCost) {
     let trainer = Trainer(model: model, trained: trained, compute: try Compute())
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)

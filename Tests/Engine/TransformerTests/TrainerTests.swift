@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 import ModelTools
 import TestSupport
 import Testing
@@ -9,7 +10,7 @@ import Testing
 @Suite("A trainer")
 struct TrainerTests {
   func gradient(
-    _ golden: Golden, _ samples: [TrainingInput], _ trained: TrainedParts = .all,
+    _ golden: Golden, _ samples: [TrainingInput], _ trained: Trainable = .all,
     rowsPerPass: Int = 1024, threads: Int = 1
   ) throws -> (sum: LossSum, gradient: [Float]) {
     let trainer = Trainer(
@@ -83,14 +84,14 @@ struct TrainerTests {
       TrainingInput(prefix: text([6, 7, 8, 9, 10])), try golden.sample,
       TrainingInput(prefix: text([11, 12, 13])),
     ]
-    for trained in [TrainedParts.projector, .projectorAndLanguage, .all] {
+    for trained in [Trainable.projector, .projectorAndLanguage, .all] {
       let trainer = Trainer(
         model: golden.model, trained: trained, compute: try Compute(), rowsPerPass: rowsPerPass,
         gradientCheckpointing: gradientCheckpointing)
       let count = trainer.trainedRange.count
       let plain = FloatBuffer(zeros: count)
       let expected = try trainer.gradient(of: samples, into: plain)
-      let layers = trained.contains(.language) ? golden.model.text.layerCount : 0
+      let layers = trained.includesLanguage ? golden.model.text.layerCount : 0
       for gradient in [FloatBuffer(zeros: count), nil, nil] {
         var told: [(range: Range<Int>, sum: LossSum)] = []
         var values: [Float?] = Array(repeating: nil, count: count)
@@ -132,8 +133,8 @@ struct TrainerTests {
     let golden = try Golden("llava-clip")
     let layout = golden.model.layout
     let (_, all) = try gradient(golden, [golden.sample], .all)
-    let start = layout.range(of: TrainedParts.all).lowerBound
-    for trained in [TrainedParts.projector, .projectorAndLanguage] {
+    let start = layout.range(of: Trainable.all).lowerBound
+    for trained in [Trainable.projector, .projectorAndLanguage] {
       let range = layout.range(of: trained)
       let (_, part) = try gradient(golden, [golden.sample], trained)
       #expect(part == Array(all[range.lowerBound - start..<range.upperBound - start]))

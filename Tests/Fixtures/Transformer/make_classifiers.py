@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Features, logits and gradients of classifiers, computed by transformers in f32 on one thread.
+"""Features and logprobs of classifiers, computed by transformers in f32 on one thread.
 
 usage: python make_classifiers.py    writes encoders/classifiers.safetensors beside itself
 
@@ -7,16 +7,15 @@ The encoders are those of make_encoders.py, with both of their layers as feature
 of 3 and 2 classes. For each NAME:
   NAME/resized/pixel_values, features    at 16 pixels, with an interpolated position table
   NAME/pixel_values                      (2, 3, side, side), at the encoder's own size
-  NAME/weight, bias, targets             the heads, and (2, 5) target probabilities
-  NAME/logprobs, loss                    (2, 5), and the cross-entropy summed over images and heads
-  NAME/gradient/TENSOR                   of that loss
+  NAME/weight, bias                      the heads
+  NAME/logprobs                          (2, 5)
 """
 
 import os
 
 import torch
 import transformers
-from safetensors.torch import load_file, save_file
+from safetensors.torch import save_file
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SIZES = [3, 2]
@@ -40,18 +39,6 @@ def features(name, encoder, pixels):
     return torch.cat(parts, 1)
 
 
-def stored_gradients(name, encoder):
-    """By the names in the checkpoint, which transformers may change when it loads them."""
-    stored = load_file(f"{HERE}/encoders/{name}/model.safetensors")
-    prefix = "dinov2." if name == "dinov2" else ""
-    return {
-        prefix + key: parameter.grad
-        for parameter in encoder.parameters()
-        for key, values in stored.items()
-        if parameter.grad is not None and torch.equal(values, parameter)
-    }
-
-
 def golden(name):
     model = transformers.AutoModel.from_pretrained(f"{HERE}/encoders/{name}", dtype=torch.float32)
     encoder = getattr(model, "vision_model", model).eval()
@@ -60,21 +47,14 @@ def golden(name):
     pooled = features(name, encoder, pixels)
     heads = torch.nn.Linear(pooled.shape[1], sum(SIZES))
     logprobs = torch.cat([part.log_softmax(1) for part in heads(pooled).split(SIZES, 1)], 1)
-    targets = torch.cat([torch.randn(2, size).softmax(1) for size in SIZES], 1)
-    loss = -(targets * logprobs).sum()
-    loss.backward()
-    gradients = stored_gradients(name, encoder)
-    gradients |= {"classifier.weight": heads.weight.grad, "classifier.bias": heads.bias.grad}
     return {
         "resized/pixel_values": resized,
         "resized/features": features(name, encoder, resized),
         "pixel_values": pixels,
         "weight": heads.weight,
         "bias": heads.bias,
-        "targets": targets,
         "logprobs": logprobs,
-        "loss": loss.reshape(1),
-    } | {f"gradient/{key}": values for key, values in gradients.items()}
+    }
 
 
 torch.set_num_threads(1)

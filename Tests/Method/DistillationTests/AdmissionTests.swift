@@ -8,6 +8,15 @@ struct AdmissionTests {
 
   private func outcomes(_ decisions: [Decision]) -> [ProposalOutcome] { decisions.map(\.outcome) }
 
+  @Test("allows a long instruction only if its source is long too", arguments: [10, 400])
+  func length(ofSource length: Int) {
+    var pools = Pools(imported: [draft("Is it " + String(repeating: "a", count: length) + "?")])
+    let reply = "What is " + String(repeating: "b", count: 600) + "?"
+    _ = admit(
+      [Proposal(from: InstructionID(1), reply: reply)], to: &pools, iteration: 1, method: method)
+    #expect(pools.tuning.count == (length > 300 ? 1 : 0))
+  }
+
   @Test("rejects a near-duplicate for the same image, and reports the match and its score")
   func tooSimilar() {
     var pools = Pools(imported: [

@@ -85,14 +85,14 @@ struct AugmentorRequestTests {
     limit: Int? = nil
   ) -> [AugmentorRequest] {
     var method = Method()
-    method.instructionsPerRequest = perRequest
+    method.hasListPrompt = perRequest > 1
     let pools = Pools(imported: drafts)
     return method.augmentorRequests(
       from: Array(repeatElement(pools.cache, count: repeats).joined()),
       fresh: fresh.map(imageDigest), pools: pools, limit: limit, iteration: 1)
   }
 
-  @Test("and their answers use the limit, and never exceed it", arguments: [1, 2, 4, 16])
+  @Test("and their answers use the limit, and never exceed it", arguments: [1, 4])
   func limit(perRequest: Int) {
     func cost(_ requests: [AugmentorRequest]) -> Int {
       requests.count + requests.flatMap(\.sources).count
@@ -116,8 +116,8 @@ struct AugmentorRequestTests {
 
   @Test("are about unused images first, and then about those with the fewest instructions")
   func images() {
-    let found = requests(from: listable, perRequest: 2, fresh: [101, 1, 100])
-    #expect(found.flatMap(\.images) == [101, 100, 2, 3, 1, 101].map(imageDigest))
+    let found = requests(from: listable, repeats: 2, fresh: [101, 1, 100])
+    #expect(found.flatMap(\.images) == [101, 100, 2, 3, 1].map(imageDigest))
   }
 
   @Test("put no source with choices, or without exactly one image, into a list")

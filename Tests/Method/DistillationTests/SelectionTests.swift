@@ -47,7 +47,7 @@ struct SelectionTests {
   @Test("with a judge reserves requests for it, and starts with at most an equal share")
   func judged() {
     var method = Method(iterations: 2, minNewInstructions: 0, judgeAttempts: 1)
-    method.judgedAnswers = .all
+    method.requestedScores = .expected
     // The judge's trial, and 20 judgments in both orders after the last iteration.
     #expect(method.requestsReservedForJudge == 96 + 40)
     let shares = RequestShares(1_000, given: 3_000, method: method)

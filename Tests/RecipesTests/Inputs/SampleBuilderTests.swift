@@ -99,20 +99,19 @@ struct FineTuningSamplesTests {
 
   @Test("cover all iterations in the inference format, or follow the paper")
   func rounds() async throws {
-    // The one image has an instruction from each of three iterations.
-    let inputs = try TinyInputs(instructions: 1, method: "iterations: 3, scores: agreement")
-    func samples(_ trainOn: TrainingScope, _ format: SampleFormat) async throws -> [TrainingSample]
-    {
+    func samples(instructions: Int, _ method: String) async throws -> [TrainingSample] {
+      let inputs = try TinyInputs(
+        instructions: instructions, method: "scores: agreement, " + method)
       let run = try MemoryRun(inputs, Workers { $0.role == .teacher ? "two" : $0.distinctText })
-      run.settings.trainOn = trainOn
-      run.settings.samples = format
+      run.settings.method.minNewInstructions = 100
       try await run.finish()
       return try self.samples(of: run)
     }
-    #expect(try await samples(.all, .singleTurn).map(\.branches.count) == [3])
-    #expect(try await samples(.new, .singleTurn).map(\.branches.count) == [0])
-    let sample = try #require(try await samples(.all, .multiTurn).first)
-    #expect(sample.branches.isEmpty && sample.parts.count { $0.part == .text("two") } == 3)
+    // The one image gets one instruction in the first two iterations, and two in the third.
+    #expect(try await samples(instructions: 1, "iterations: 3").map(\.branches.count) == [4])
+    let paper = try await samples(instructions: 1, "iterations: 3, preset: paper")
+    #expect(paper.map(\.branches.count) == [0])
+    #expect(paper.map { $0.parts.count { $0.part == .text("two") } } == [2])
   }
 
   private let replies: [(String, StopReason)] = [

@@ -34,10 +34,10 @@ struct RunReportTests {
     }
     try addIteration(1, correct: 3)
     try addIteration(2, correct: 2)
-    #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 1))
-    #expect(try store.savedStudent(validation: 1)?.training == TrainingID(iteration: 2))
+    #expect(try store.savedStudent(validation: 0)?.iteration == 1)
+    #expect(try store.savedStudent(validation: 1)?.iteration == 2)
     try addIteration(3, correct: 4)
-    #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 3))
+    #expect(try store.savedStudent(validation: 0)?.iteration == 3)
   }
 
   /// External tools and `ReportTests` rely on this file format. `ReportCountingTests` checks how

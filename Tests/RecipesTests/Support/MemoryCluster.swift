@@ -163,7 +163,7 @@ actor MemoryCluster: Cluster {
       try store.commit([.trainingPlanned(plan)])
     }
     try excludeSuspect()
-    let student = plan.stepsTotal == 0 ? plan.model : try storeStudent(of: plan)
+    let student = try storeStudent(of: plan)
     let export = TrainingExport(training: plan.training, model: student, weights: student)
     try store.commit([.trainingFinished(export)])
     return export

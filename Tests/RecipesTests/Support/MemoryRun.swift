@@ -139,7 +139,7 @@ final class MemoryRun {
 struct Outcome: Equatable {
   /// The description of its `Completion`.
   var completion: String?
-  var students: [TrainingExport]
+  var students: [IterationStudent]
   /// The next three are by iteration, from 1.
   var tuningPools: [[Instruction]]
   var assessments: [[InstructionID: Assessment]]
@@ -159,7 +159,7 @@ struct Outcome: Equatable {
     let report = try #require(RunReport.decoder().decode(RunReport.self, fromFile: file))
     #expect(report.finished == true && report.jobs?.lost == 0)
     completion = said.last { $0.hasPrefix(Self.lead) }.map { String($0.trimmingPrefix(Self.lead)) }
-    students = try store.trainings().compactMap(\.export)
+    students = try store.students()
     iterations = report.iterations
     tuningPools = try iterations.map { try store.instructions(iteration: $0.index) }
     assessments = try iterations.map { try store.assessments(iteration: $0.index) }

@@ -47,7 +47,7 @@ public struct TinyCluster: Sendable {
       data: { validation_size: 0, \
       instructions: instructions.json, images: images, captions: captions.json }
       method: { iterations: \(iterations), judge_attempts: 2, turns: split, seed: 7, \
-      judged_answers: all, instructions_per_request: 1, sources: random }
+      scores: expected, preset: small-teacher }
       max_new_tokens: { answer: 6, judge: 2, instruction: 6 }
       pretrain: { batch_size: 8, learning_rate: 1e-2, virtual_ranks: 6, save_steps: 2 }
       finetune: { \(finetune) batch_size: 4, learning_rate: 1e-2, virtual_ranks: 6, save_steps: 2 }

@@ -164,8 +164,6 @@ package struct RandomMessages: RandomValues {
     (arguments.stopsEarly, arguments.savesBF16) = (pick([false, true]), pick([false, true]))
     arguments.projectorLearningRate = pick([nil, 5e-5])
     arguments.inferencePrecision = pick(Precision.allCases)
-    arguments.augmentation = ImageAugmentation(
-      cropScale: pick([0.05, 1]), flips: upTo(1) == 0, colorJitter: pick([0, 1]))
     return TrainingPlan(
       training: training(), model: digest(), dataset: digest(), arguments: arguments,
       stepsTotal: 1 + upTo(1 << 40), checkpoint: upTo(1) == 0 ? nil : checkpoint())
@@ -357,7 +355,7 @@ package struct RandomMessages: RandomValues {
         messages.several(5) { SamplePart($0.part(), trained: $0.upTo(1) == 0) }
       }
       var sample = TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
-      sample.classProbabilities = messages.several(2) { $0.pick([0, 0.3, 1]) }
+      sample.isValidation = messages.upTo(1) == 0
       return sample
     }
   }

@@ -89,7 +89,7 @@ struct TrainingStateTests {
       moved.append(zip(before, state.weights.array).map { abs($0 - $1) }.max() ?? 0)
     }
     #expect(moved[1] == 0 && moved[3] == 0 && moved[2] > 0 && moved[2] < 0.8 * moved[0])
-    let expected = try Trainer(model: model, trained: .projectorAndAdapters, compute: compute)
+    let expected = try Trainer(model: model, trained: .projectorAndLanguage, compute: compute)
       .loss(of: [inputs[1]])
     let sum = try state.gradient(step: 3, rank: 0, into: nil)
     #expect(sum.loss == expected.loss && sum.tokens == 4)

@@ -124,7 +124,6 @@ struct DataCheck: AsyncParsableCommand {
     }
     return TimeEstimate(
       trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,
-      firstInstructions: inputs.firstInstructions, method: settings.loopMethod(for: inputs),
-      trainOn: settings.trainOn)
+      firstInstructions: inputs.firstInstructions, method: settings.loopMethod(for: inputs))
   }
 }

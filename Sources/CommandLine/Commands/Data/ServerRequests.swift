@@ -39,7 +39,8 @@ struct ServerRequests: Encodable {
     let answers = all + inputs.validation + evaluated
     let first = inputs.firstInstructions ?? 0
     let lists = (new + method.instructionsPerRequest - 1) / method.instructionsPerRequest
-    var judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
+    var judgements =
+      settings.method.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
     if let limit = method.maxTeacherRequests { judgements = min(judgements, limit - all - lists) }
     let limits = settings.maxTokens
     let asked: [(role: ModelRole, requests: Int, replyTokens: Int)] = [

@@ -98,6 +98,9 @@ struct Export: ParsableCommand {
     }
     let view = try RunStore(reading: dir)
     let trainings = try view.trainings()
+    if trainings.isEmpty, try !view.students().isEmpty {
+      throw ComdError.failed("a classifier has no checkpoints; to export it, end --out with .onnx")
+    }
     let wanted = iteration.map { TrainingID(iteration: $0) } ?? trainings.last?.plan.training
     guard let training = trainings.first(where: { $0.plan.training == wanted }) else {
       throw ComdError.failed("\(dir) has not started that training run; see `comd status`")

@@ -44,11 +44,10 @@ struct ModelInformation: ParsableCommand {
     case projector, lora, projectorAndLanguage = "projector-and-language", all
     case visionAndProjector = "vision-and-projector"
 
-    var parts: TrainedParts {
+    var parts: Trainable {
       switch self {
       case .projector: .projector
-      case .lora: .projectorAndAdapters
-      case .projectorAndLanguage: .projectorAndLanguage
+      case .lora, .projectorAndLanguage: .projectorAndLanguage
       case .visionAndProjector: .visionAndProjector
       case .all: .all
       }

@@ -16,7 +16,7 @@ public enum Event: Hashable, Sendable {
   /// by `Request.deliver`.
   case submitted([LabeledRequest], JobOutlook)
   /// Runs a training plan, or continues the stored plan with its id. It is answered by
-  /// `Request.deliverStudent`. A plan without steps ends at once, with its own model.
+  /// `Request.deliverStudent`.
   case trainingRequested(TrainingPlan)
 
   // From workers, the clock and the operator.

@@ -36,7 +36,6 @@ extension RunMachine {
     _ begun: RestoredTraining, isNew: Bool, at now: Moment, _ effects: inout Effects
   ) {
     let plan = begun.plan
-    if plan.stepsTotal == 0 { return finish(plan.training, student: plan.model, &effects) }
     if settings.fineTuningCommand != nil, plan.training != .pretraining {
       return startExternalTraining(plan, &effects)
     }

@@ -183,9 +183,7 @@ package final class RunContext {
     let begun = try store.trainings().first { $0.plan.training == id }
     let plan = try begun?.plan ?? makePlan()
     precondition(plan.training == id, "the plan is that of \(id)")
-    if plan.stepsTotal > 0 {
-      progress.begin(Stage(id == .pretraining ? "Pretraining" : "Fine-tuning", unit: "steps"))
-    }
+    progress.begin(Stage(id == .pretraining ? "Pretraining" : "Fine-tuning", unit: "steps"))
     return try await cluster.train(plan).model
   }
 }

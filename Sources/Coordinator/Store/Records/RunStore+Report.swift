@@ -1,5 +1,5 @@
 import ComdDistillation
-package import ComdDomain
+import ComdDomain
 package import Foundation
 
 extension RunStore {
@@ -9,10 +9,11 @@ extension RunStore {
   ///   - sets: names of the evaluation sets, in evaluation order.
   ///   - student: the student that the run saves.
   package func report(
-    run: String, sets: [String] = [], student: (path: String, export: TrainingExport)? = nil,
+    run: String, sets: [String] = [], student: (path: String, saved: IterationStudent)? = nil,
     now: Date = Date()
   ) throws(StoreError) -> RunReport {
-    var report = try read { try $0.report(run: run, sets: sets, now: now) }
+    let students = try students()
+    var report = try read { try $0.report(run: run, sets: sets, students: students, now: now) }
     let phases = try events(ofKind: HistoryEvent.phase).map {
       RunReport.Phase(name: $0.subject, began: $0.at)
     }
@@ -23,14 +24,16 @@ extension RunStore {
       RunReport.FaultyWorker(name: $0.subject, reason: $0.words)
     }
     report.student = student.map {
-      RunReport.Student(path: $0, iteration: $1.training.iteration, weightsSha256: $1.weights.hex)
+      RunReport.Student(path: $0, iteration: $1.iteration, weightsSha256: $1.weights.hex)
     }
     return report
   }
 }
 
 extension Database {
-  fileprivate func report(run: String, sets: [String], now: Date) throws -> RunReport {
+  fileprivate func report(run: String, sets: [String], students: [IterationStudent], now: Date)
+    throws -> RunReport
+  {
     let trainings = try trainings()
     // An empty set has no accuracy, and must not appear as 0 %.
     let scores = try evaluations().filter { $0.items > 0 }
@@ -40,7 +43,7 @@ extension Database {
     }
     let begun = max(
       phase.iteration ?? 0, trainings.map(\.plan.training.iteration).max() ?? 0,
-      scores.map(\.iteration).max() ?? 0)
+      students.last?.iteration ?? 0, scores.map(\.iteration).max() ?? 0)
     var report = RunReport(
       run: run, finished: phase == .finished,
       firstEvaluations: scores.filter { $0.iteration == 0 }.map(named), iterations: [],

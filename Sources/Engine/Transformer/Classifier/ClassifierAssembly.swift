@@ -85,18 +85,17 @@ extension Model {
 
   /// Decodes an image file for a classifier, in the same way for training and prediction.
   ///
-  /// - Parameter transform: is applied to the image before it is resized.
   /// - Throws: `FormatError` if the image is unreadable.
   /// - Precondition: the model is a classifier.
   public func classifierInput(
-    _ fileBytes: [UInt8], name: String, transform: (Image) -> Image = { $0 }
+    _ fileBytes: [UInt8], name: String
   ) throws(FormatError) -> PixelValues {
     guard let side = config.classifier?.encoder.imageSize, let imageProcessor else {
       preconditionFailure("a classifier expected")
     }
     let mapping = imageProcessor.pixelMapping
     let image = try Image.decode(fileBytes, name: name, mapping: mapping, downTo: side).image
-    return try imageProcessor.pixelValues(of: transform(image), name: name)
+    return try imageProcessor.pixelValues(of: image, name: name)
   }
 }
 

@@ -114,7 +114,7 @@ public struct LinearHeads: Sendable {
     }
   }
 
-  func logprobs(ofLogits logits: FloatBuffer, on compute: Compute) -> [Double] {
+  private func logprobs(ofLogits logits: FloatBuffer, on compute: Compute) -> [Double] {
     let values = logits.array
     let top = values.indices.reduce(0) { values[$1] > values[$0] ? $1 : $0 }
     let highest = logSoftmax(logits, at: [Int32(top)], on: compute)[0]

@@ -10,14 +10,6 @@ public struct PooledEncoder {
   let tower: VisionTower
   private let pooling: PoolingTensors<FloatBuffer>?
 
-  /// The activations of a forward pass; all in the arena.
-  struct State {
-    let tower: VisionState
-    let pooling: PoolingState?
-    /// (images, featureCount).
-    let features: FloatBuffer
-  }
-
   /// - Precondition: the model is a classifier.
   public init(_ model: Model, on compute: Compute) {
     let compute = compute.with(matmul: model.matmulFormat)
@@ -82,43 +74,26 @@ public struct PooledEncoder {
     let range = config.featureRanges[level]
     return tower.arena.scope {
       let features = tower.arena.floats(count * config.featureCount)
-      _ = pool(tokens, into: features, range)
+      pool(tokens, into: features, range)
       return features.split(into: count).map { $0[range].array }
     }
   }
 
-  /// Runs all layers, and keeps their activations for `backward`.
-  func forward(_ images: [PixelValues]) -> State {
-    requireInputSize(of: images)
-    let grids = images.map { _ in ImageGrid(patches: grid, tileCount: 1) }
-    let state = tower.forward(images, grids: grids, keepsLayers: true)
-    let features = tower.arena.floats(images.count * config.featureCount)
-    var pooled: PoolingState?
-    for (output, range) in levels(of: state.output) { pooled = pool(output, into: features, range) }
-    return State(tower: state, pooling: pooled, features: features)
-  }
-
   /// Computes a feature layer's `range` of the features, (images, featureCount), from its output.
-  ///
-  /// - Returns: the activations of attention pooling, if this layer has it.
-  private func pool(_ output: FloatBuffer, into features: FloatBuffer, _ range: Range<Int>)
-    -> PoolingState?
-  {
+  private func pool(_ output: FloatBuffer, into features: FloatBuffer, _ range: Range<Int>) {
     let images = features.count / config.featureCount
     let normed = tower.arena.floats(output.count)
-    tower.norm(outputNorm(tower.weights), output, into: normed)
-    var pooled: PoolingState?
+    tower.norm(outputNorm, output, into: normed)
+    var summaries: [FloatBuffer]?
     if let pooling, range.upperBound == config.featureCount {
-      pooled = tower.pool(normed, images: images, pooling)
+      summaries = tower.pool(normed, images: images, pooling).split(into: images)
     }
-    let summaries = pooled?.output.split(into: images)
     for (index, image) in parts(of: normed, features, range).enumerated() {
       image.summary.copy(from: summaries?[index] ?? image.classToken)
       image.mean.fill(0)
       addColumnSums(into: image.mean, image.patches, on: tower.compute)
       scale(image.mean, by: 1 / Float(grid.count), on: tower.compute)
     }
-    return pooled
   }
 
   private var grid: PatchGrid { PatchGrid(rows: tower.side, columns: tower.side) }
@@ -129,48 +104,9 @@ public struct PooledEncoder {
       images.allSatisfy { $0.values.count == 3 * side * side }, "\(side) pixels expected")
   }
 
-  /// - Parameters:
-  ///   - d: the gradient of `state.features`.
-  ///   - gradient: views of the gradient of the model's parameters, which is added to.
-  func backward(_ d: FloatBuffer, _ state: State, gradient: TakeTensor<FloatBuffer>) {
-    let arena = tower.arena
-    let compute = tower.compute
-    let encoder = config.encoder
-    let dTower = VisionTensors(encoder.family.tensorNames.baseModel, encoder, gradient)
-    let dOutput = arena.floats(state.tower.output.count)
-    dOutput.fill(0)
-    for ((output, range), (dLevel, _)) in zip(levels(of: state.tower.output), levels(of: dOutput)) {
-      let dNormed = arena.floats(output.count)
-      dNormed.fill(0)
-      let images = parts(of: dNormed, d, range)
-      for image in images {
-        for patch in image.patches.split(into: encoder.patchCount) {
-          addScaled(into: patch, image.mean, by: 1 / Float(encoder.patchCount), on: compute)
-        }
-      }
-      if let pooling, let pooled = state.pooling, let dPooling = PoolingTensors(config, gradient),
-        range.upperBound == config.featureCount
-      {
-        let dSummaries = FloatBuffer(images.flatMap(\.summary.array))
-        tower.poolBackward(dSummaries, pooled, pooling, dx: dNormed, gradient: dPooling)
-      } else {
-        for image in images { image.classToken.copy(from: image.summary) }
-      }
-      tower.normBackward(
-        outputNorm(tower.weights), output, dy: dNormed, addingTo: dLevel, outputNorm(dTower))
-    }
-    tower.backward(dOutput, state.tower, gradient: dTower)
-  }
-
-  private func outputNorm(_ tensors: VisionTensors<FloatBuffer>) -> NormTensors<FloatBuffer> {
-    guard let norm = tensors.outputNorm else { preconditionFailure("a final norm expected") }
+  private var outputNorm: NormTensors<FloatBuffer> {
+    guard let norm = tower.weights.outputNorm else { preconditionFailure("a final norm expected") }
     return norm
-  }
-
-  /// The output of each feature layer, with its part of the features. The tower has the last first.
-  private func levels(of output: FloatBuffer) -> [(FloatBuffer, Range<Int>)] {
-    let outputs = output.split(into: config.featureLayers.count)
-    return Array(zip(outputs.dropFirst() + [outputs[0]], config.featureRanges))
   }
 
   /// Views of one image's tokens after a layer, and of the features that are computed from them.

@@ -329,7 +329,7 @@ extension ModelOutline {
   ///   - adapters: the LoRA adapters to train.
   ///   - compute: where it is trained.
   public func trainingMemory(
-    _ trained: TrainedParts, rows: Int, gradientCheckpointing: Bool = false,
+    _ trained: Trainable, rows: Int, gradientCheckpointing: Bool = false,
     adapters: LoRAConfig? = nil, on compute: Compute
   ) -> TrainingMemory {
     let layout = adapters.map { ParameterLayout(config, adapters: $0) } ?? layout
@@ -340,7 +340,7 @@ extension ModelOutline {
     let images = (rows + perImage - 1) / max(1, perImage)
     let floats =
       decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
-      + towerFloats(images: images, keepsLayers: trained.contains(.vision))
+      + towerFloats(images: images, keepsLayers: trained.includesVision)
     return TrainingMemory(
       weights: 4 * layout.count, trainedWeights: 4 * range.count,
       gradientScratch: 4 * (parts.largestLayerCount + parts.othersCount),
@@ -349,7 +349,7 @@ extension ModelOutline {
   }
 
   private func packedBytes(
-    _ layout: ParameterLayout, _ trained: TrainedParts, on compute: Compute
+    _ layout: ParameterLayout, _ trained: Trainable, on compute: Compute
   ) -> Int {
     guard compute.canReadQuantized else { return 0 }
     let compute = compute.with(matmul: matmulFormat)

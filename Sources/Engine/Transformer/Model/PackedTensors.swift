@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 
 // Frozen weights are packed once, so that matmuls read them sequentially instead of repacking them
 // on every call. This doubles their memory; the results are bit-identical.
@@ -89,8 +90,8 @@ extension ProjectorTensors<FloatBuffer> {
 extension ParameterLayout {
   /// Training packs the frozen weights unless the model exceeds 1 GiB, where memory matters more
   /// than the time that packing saves.
-  func isPacked(_ part: Part, whenTraining trained: TrainedParts) -> Bool {
-    !trained.contains(part) && count <= 1 << 28
+  func isPacked(_ part: Part, whenTraining trained: Trainable) -> Bool {
+    !isTrained(part, under: trained) && count <= 1 << 28
   }
 }
 

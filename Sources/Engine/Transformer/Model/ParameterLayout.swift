@@ -27,6 +27,7 @@ public struct ParameterLayout: Sendable {
   public let parameters: [Parameter]
   /// Values in the vector.
   public let count: Int
+  private let hasAdapters: Bool
   private let indices: [String: Int]
   /// Tensors that are not kept in the vector.
   private let omitted: Set<String>
@@ -72,6 +73,7 @@ public struct ParameterLayout: Sendable {
     }
     parameters = ordered
     count = offset
+    hasAdapters = ordered.contains { $0.part == .adapters }
     self.omitted = omitted
     indices = Dictionary(
       uniqueKeysWithValues: ordered.enumerated().map { ($0.element.name, $0.offset) })
@@ -83,7 +85,20 @@ public struct ParameterLayout: Sendable {
   public func range(of part: Part) -> Range<Int> { range(where: { $0 == part }) }
 
   /// The contiguous range of trainable parameters; empty when the model has no such part.
-  public func range(of trained: TrainedParts) -> Range<Int> { range(where: trained.contains) }
+  public func range(of trained: Trainable) -> Range<Int> {
+    range { isTrained($0, under: trained) }
+  }
+
+  /// Adapters take the place of the language model. A classifier's heads are fitted, not trained.
+  public func isTrained(_ part: Part, under trained: Trainable) -> Bool {
+    switch part {
+    case .unused, .heads: false
+    case .vision: trained.includesVision
+    case .projector: true
+    case .adapters: trained.includesLanguage
+    case .language: trained.includesLanguage && !hasAdapters
+    }
+  }
 
   private func range(where isMember: (Part) -> Bool) -> Range<Int> {
     let members = parameters.filter { isMember($0.part) }
@@ -138,27 +153,6 @@ extension ParameterLayout {
       let members = parameters.filter { $0.part == part }
       guard !members.isEmpty else { return nil }
       return PartSize(part: part, tensors: members.count, parameters: range(of: part).count)
-    }
-  }
-}
-
-/// The trainable parts of a model; the others are frozen.
-public enum TrainedParts: Int, Hashable, Sendable, CaseIterable {
-  case projector
-  /// The adapters of the language model instead of its weights.
-  case projectorAndAdapters
-  /// Includes adapters, if the model has any.
-  case projectorAndLanguage
-  case all
-  case visionAndProjector
-
-  public func contains(_ part: ParameterLayout.Part) -> Bool {
-    switch part {
-    case .unused: false
-    case .projector, .heads: true
-    case .vision: self == .visionAndProjector || self == .all
-    case .adapters: self == .projectorAndAdapters || contains(.language)
-    case .language: self == .projectorAndLanguage || self == .all
     }
   }
 }

@@ -1,5 +1,6 @@
 import ComdFormats
 import ComdKernels
+import ComdModelTypes
 
 /// Views of the gradient for the trained parts; nil for frozen ones.
 struct GradientTargets {
@@ -9,7 +10,7 @@ struct GradientTargets {
   let decoder: DecoderTensors<FloatBuffer>?
 
   /// - Parameter start: where the gradient begins in the vector of all parameters.
-  init(_ model: Model, _ trained: TrainedParts, _ gradient: GradientMemory, from start: Int) {
+  init(_ model: Model, _ trained: Trainable, _ gradient: GradientMemory, from start: Int) {
     let layout = model.layout
     let unused = FloatBuffer(zeros: layout.range(of: .unused).count)
     let taker = layout.taker { gradient.window($0.lowerBound - start..<$0.upperBound - start) }
@@ -21,13 +22,13 @@ struct GradientTargets {
     let prefix = model.config.prefixes
     projector = model.vlm.map { ProjectorTensors($0, take) }
     vision =
-      trained.contains(.vision)
+      trained.includesVision
       ? model.config.tower.map { VisionTensors(prefix.tower, $0, take) } : nil
     adapters =
-      trained.contains(.adapters)
+      layout.isTrained(.adapters, under: trained)
       ? model.adapters.map { DecoderAdapters(prefix, model.text, $0, take) } : nil
     decoder =
-      trained.contains(.language)
+      layout.isTrained(.language, under: trained)
       ? model.config.decoder.map { DecoderTensors(prefix, $0, take) } : nil
   }
 }

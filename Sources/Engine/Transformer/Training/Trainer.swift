@@ -12,7 +12,7 @@ public final class Trainer {
   public static let standardRowsPerPass = 1_024
 
   public let model: Model
-  public let trained: TrainedParts
+  public let trained: Trainable
   /// The range of `model.parameters` that gradients cover.
   public let trainedRange: Range<Int>
   public let rowsPerPass: Int
@@ -36,7 +36,7 @@ public final class Trainer {
   public var cost = WorkCost()
 
   public init(
-    model: Model, trained: TrainedParts, compute: Compute,
+    model: Model, trained: Trainable, compute: Compute,
     rowsPerPass: Int = Trainer.standardRowsPerPass, gradientCheckpointing: Bool = false
   ) {
     precondition(rowsPerPass > 0, "a pass has at least one row, not \(rowsPerPass)")
@@ -223,7 +223,7 @@ extension Trainer {
     pass.features = arena.floats(feature * projector.featureColumns)
     pass.projected = arena.floats(projector.levels * feature * projector.outputs)
     let images = Array(seen.joined())
-    if trained.contains(.vision) {
+    if trained.includesVision {
       pass.vision = fillFeatures(pass.features, images, tower, projector)
     } else {
       arena.scope { _ = fillFeatures(pass.features, images, tower, projector) }
@@ -247,7 +247,7 @@ extension Trainer {
     cost.images += images.count
     cost.imagesCached += images.count - pixels.count
     let state: VisionState
-    if trained.contains(.vision) {
+    if trained.includesVision {
       state = tower.forward(pixels, grids: grids, keepsLayers: true)
       cost.operations += 3 * tower.operations(grids)
     } else {
@@ -267,7 +267,7 @@ extension Trainer {
       case .pixels:
         target.copy(from: computed[next..<next + count])
         next += count
-        guard !trained.contains(.vision), let key = image.key else { continue }
+        guard !trained.includesVision, let key = image.key else { continue }
         cache.keep(target, image.layout, of: key)
       }
     }

@@ -58,8 +58,7 @@ typedef enum _Comd__TrainedPart {
   COMD__TRAINED_PART__TRAINED_PROJECTOR = 1,
   COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE = 2,
   COMD__TRAINED_PART__TRAINED_ALL = 3,
-  COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR = 4,
-  COMD__TRAINED_PART__TRAINED_HEADS = 5
+  COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR = 4
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__TRAINED_PART)
 } Comd__TrainedPart;
 /*
@@ -300,12 +299,6 @@ struct  Comd__TrainingRecipe
    */
   Comd__Precision gradient_format;
   /*
-   * The augmentation of a classifier's images.
-   */
-  double crop_scale;
-  protobuf_c_boolean flips;
-  double color_jitter;
-  /*
    * 0: learning_rate
    */
   double projector_learning_rate;
@@ -321,7 +314,7 @@ struct  Comd__TrainingRecipe
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, 0, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
 
 
 struct  Comd__TrainingPlan

@@ -101,7 +101,8 @@ extension TaskPlanner {
   private func logPlan(_ split: TaskSplit) {
     let arguments = arguments(for: split)
     let steps = arguments.steps(samples: split.training.count)
-    let stepsText = steps > 0 ? " (\(arguments.stopsEarly ? "up to " : "")\(steps) steps)" : ""
+    let bound = arguments.stopsEarly ? "up to " : ""
+    let stepsText = settings.classifier == nil ? " (\(bound)\(steps) steps)" : ""
     var uses = ["\(split.training.count) images for training\(stepsText)"]
     if !split.validation.isEmpty { uses.append("\(split.validation.count) for validation") }
     if !split.labeled.isEmpty { uses.append("\(split.labeled.count) more to measure accuracy") }
