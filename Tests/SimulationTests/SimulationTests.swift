@@ -188,7 +188,7 @@ struct PlantedBugTests {
 private let hunts: [Hunt] = [
   Hunt(.sendBeforeSync, by: .stateAheadOfCommit),
   // Other invariants are violated more often and end the history, so these seeds avoid them.
-  Hunt(.sendBeforeSync, by: .acknowledgedLost, seeds: 82...200),
+  Hunt(.sendBeforeSync, by: .acknowledgedLost, seeds: 325...600),
   Hunt(.ignoreAttempts, by: .acknowledgedLost),
   Hunt(.acceptTwins, by: .acceptedTwice),
   Hunt(.coarseAddress, by: .lossDiffers),

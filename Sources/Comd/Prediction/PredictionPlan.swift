@@ -181,11 +181,11 @@ package struct PredictionPlan: Sendable {
       return skipped
     case (.local, .thisProcess): return try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
-      let cluster = try PredictionCluster(
-        modelFiles: files(of: path), at: RunSettings.load(file: config).coordinator,
+      return try await CoordinatorService.predict(
+        withModel: files(of: path), at: RunSettings.load(file: config).coordinator,
         keysFolder: keysFolder(beside: config), folder: scratch + "/run",
-        log: reporter.serviceLog("coordinator"))
-      return try await predict(folder, on: cluster, while: cluster.run)
+        log: reporter.serviceLog("coordinator")
+      ) { [folder] in try await predict(folder, on: $0, identity: $1) }
     case (.local(let path), .localWorkers(let count)):
       let local = LocalCluster(
         folder: scratch + "/run", workers: .processes(count),
@@ -193,14 +193,12 @@ package struct PredictionPlan: Sendable {
       var addresses = CoordinatorSettings()
       addresses.control.port = 0
       addresses.bulk.port = 0
-      let cluster = try PredictionCluster(
-        modelFiles: files(of: path), at: local.prepare(addresses),
-        keysFolder: local.keysFolder, folder: local.folder, log: reporter.serviceLog("coordinator"))
-      return try await predict(folder, on: cluster) {
-        try await local.run { onListening in
-          onListening(cluster.endpoints.control, cluster.endpoints.bulk)
-          try await cluster.run()
-        }
+      let loopback = try local.prepare(addresses)
+      return try await local.run { [folder] onListening in
+        try await CoordinatorService.predict(
+          withModel: files(of: path), at: loopback, keysFolder: local.keysFolder,
+          folder: local.folder, log: reporter.serviceLog("coordinator"), onListening: onListening
+        ) { try await predict(folder, on: $0, identity: $1) }
       }
     }
   }
@@ -224,18 +222,6 @@ package struct PredictionPlan: Sendable {
       reporter.info("the features of \(hits) images were reused from the student's run")
     }
     return skipped
-  }
-
-  private func predict(
-    _ folder: FolderPrediction, on cluster: PredictionCluster,
-    while serve: @escaping @Sendable () async throws -> Void
-  ) async throws -> SkippedFiles {
-    try await race(
-      { try await predict(folder, on: cluster, identity: cluster.model) },
-      {
-        try await serve()
-        throw CancellationError()
-      })
   }
 
   /// Everything that the answers depend on, besides the images' contents.

@@ -2,7 +2,7 @@
 ///
 /// - `LocalBackend` runs the model in this process.
 /// - `ChatClient` asks an OpenAI-compatible endpoint.
-/// - `PredictionCluster` schedules the request on workers.
+/// - `ClusterBackend` gives the request to a coordinator's workers.
 /// - `LedgerBackend` wraps any of them, and asks only what a ledger does not have.
 ///
 /// Callers send many requests concurrently. A backend batches them, and makes those wait for which

@@ -177,7 +177,7 @@ struct AdminHandler: Sendable {
   let control: MessageServer
   let keys: KeyUpdates
   let store: RunStore
-  let budget: Budget
+  let budget: Budget?
   let log: Logger
 
   func answer(_ incoming: Incoming) async {
@@ -198,7 +198,7 @@ struct AdminHandler: Sendable {
     switch request {
     case .status:
       var status = await loop.status()
-      status.servers = try budget.servers()
+      status.servers = try budget?.servers()
       return .status(status)
     case .explain(let words):
       return .explanation(await loop.explain(ExplanationSubject(words: words)))

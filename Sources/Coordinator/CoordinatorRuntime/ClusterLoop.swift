@@ -13,7 +13,7 @@ package import ComdTransport
 ///
 /// Runs on its own thread, because every commit may block on the disk. The socket loop awaits each
 /// batch of messages here, so a slow disk causes back-pressure at the socket.
-package actor ClusterLoop: WorkerHost {
+package actor ClusterLoop {
   private let executor = ThreadExecutor(label: "coordinator")
   package nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()

@@ -22,7 +22,7 @@ package protocol RunProgram: Sendable {
   /// Runs the recipe from the top, enters `RunPhase.finished`, and writes the run's files. It is
   /// called again when a faulty worker has been excluded, as after a crash.
   ///
-  /// - Parameter endpoints: those that serve some of the run's models; nil in tests without any.
+  /// - Parameter endpoints: those that serve some of the run's models; nil if there can be none.
   func run(in context: RunContext, endpoints: ModelServices?) async throws
 
   /// Updates `report.json`, if the run has one.
@@ -45,9 +45,11 @@ package struct OpenedRun: Sendable {
   }
 }
 
-/// A coordinator process, which starts a new run or resumes an existing one.
+/// A coordinator process, which starts a new run, resumes an existing one, or serves predictions.
 public struct CoordinatorService: Sendable {
-  private let settings: RunSettings
+  /// Nil for predictions, which have no endpoints, limits or verification, and store nothing.
+  private let settings: RunSettings?
+  private let addresses: CoordinatorSettings
   private let makeProgram: @Sendable (OpenedRun) throws -> any RunProgram
   private let folder: RunFolder
   /// The folder written by `KeyRing.make`.
@@ -66,7 +68,18 @@ public struct CoordinatorService: Sendable {
     settings: RunSettings, runFolder: String, keysFolder: String, allowsOtherPorts: Bool = false,
     log: Logger, makeProgram: @escaping @Sendable (OpenedRun) throws -> any RunProgram
   ) {
+    self.init(
+      settings: settings, at: settings.coordinator, runFolder: runFolder, keysFolder: keysFolder,
+      allowsOtherPorts: allowsOtherPorts, log: log, makeProgram: makeProgram)
+  }
+
+  init(
+    settings: RunSettings?, at addresses: CoordinatorSettings, runFolder: String,
+    keysFolder: String, allowsOtherPorts: Bool = false, log: Logger,
+    makeProgram: @escaping @Sendable (OpenedRun) throws -> any RunProgram
+  ) {
     self.settings = settings
+    self.addresses = addresses
     self.makeProgram = makeProgram
     folder = RunFolder(path: runFolder)
     self.keysFolder = keysFolder
@@ -94,9 +107,16 @@ public struct CoordinatorService: Sendable {
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
     let security = ServerSecurity.curve(keys.keys, allowList)
-    let control = try listen(at: settings.coordinator.control, security, .control)
-    let bulk = try listen(at: settings.coordinator.bulk, security, .bulk)
-    log.info("run \(settings.run): control \(control.endpoint), bulk \(bulk.endpoint)")
+    let control = try listen(at: addresses.control, security, .control)
+    let bulk = try listen(at: addresses.bulk, security, .bulk)
+    let endpoints = "control \(control.endpoint), bulk \(bulk.endpoint)"
+    if let settings {
+      log.info("run \(settings.run): \(endpoints)")
+      if settings.verify > 0, let reason = settings.unverifiable { log.info("\(reason)") }
+      fileDigests.relocate(to: settings.data.images)
+    } else {
+      log.notice("waiting for workers: \(endpoints)")
+    }
     var presence = Presence(
       pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
       keys: URL(filePath: keysFolder).standardizedFileURL.path)
@@ -112,20 +132,14 @@ public struct CoordinatorService: Sendable {
       }
     }
 
-    if settings.verify > 0, let unverifiable = settings.unverifiable { log.info("\(unverifiable)") }
     for worker in keys.revoked.subtracting(try revoked.names()).sorted() { try revoked.add(worker) }
     // What has made them fail may have been fixed since the last start.
     let retried = try store.discardQuarantinedJobs()
     if retried > 0 { log.notice("retrying \(retried) quarantined jobs") }
-    let restore = { @Sendable () throws -> RunMachine in
-      try RunMachine(
-        settings: store.machineSettings(settings), restored: store.restore(),
-        revoked: revoked.names(), address: { Digest(of: $0) }, at: .zero)
-    }
-    fileDigests.relocate(to: settings.data.images)
+    let restore = { @Sendable in try restoreMachine(from: store, revoked: revoked.names()) }
     let loop = ClusterLoop(
       machine: try restore(), store: store, control: control, progress: opened.progress,
-      jobLimit: try JobLimit(settings, store: store), log: log, restore: restore,
+      jobLimit: try settings.flatMap { try JobLimit($0, store: store) }, log: log, restore: restore,
       nameFiles: { fileDigests.withNames($0) })
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
@@ -134,34 +148,31 @@ public struct CoordinatorService: Sendable {
       shared: sharedFolder.map(BlobFolder.init(reading:)), log: log,
       onComplaint: { await loop.drop($0, of: $1) })
     let updates = KeyUpdates(
-      keys, allowList: allowList, revoked: revoked, control: control, host: loop,
+      keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
       blobs: blobServer, log: log)
-    let budget = Budget(settings, store: store)
+    let budget = settings.map { Budget($0, store: store) }
     let admin = AdminHandler(
       loop: loop, control: control, keys: updates, store: store, budget: budget, log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
-    let services = try ModelServices(settings, budget: budget, humanTeacher: humanTeacher, log: log)
-    {
-      try fileDigests.content(of: $0)
-    }
-    try await services.recallAnswers(from: store)
+    let services = try await modelServices(within: budget, for: opened)
 
+    let timing = settings?.timing ?? Timing()
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [
       blobServer.run, updates.watch, { try await serve(control, loop, admin) },
       { await watch(loop, onProgress) },
       {
         while true {
-          try await Task.sleep(for: settings.timing.tickEvery)
+          try await Task.sleep(for: timing.tickEvery)
           try await loop.tick()
         }
       },
     ]
-    for service in services.services {
+    for service in services?.services ?? [] {
       tasks.append {
         try await EndpointWorker(
-          service, image: services.image, loop: loop,
-          heartbeatEvery: settings.timing.heartbeatEvery, log: log
+          service, image: { try fileDigests.content(of: $0) }, loop: loop,
+          heartbeatEvery: timing.heartbeatEvery, log: log
         ).run()
       }
     }
@@ -214,6 +225,28 @@ public struct CoordinatorService: Sendable {
     return try result.get()
   }
 
+  private func restoreMachine(from store: RunStore, revoked: Set<String>) throws -> RunMachine {
+    var restored = try store.restore()
+    if settings == nil {
+      // Workers may still hold jobs from an earlier coordinator, whose numbers are not stored.
+      restored.jobsCreated = Int64(Date().timeIntervalSince1970) << 16
+    }
+    return RunMachine(
+      settings: try settings.map(store.machineSettings) ?? .prediction, restored: restored,
+      revoked: revoked, address: { Digest(of: $0) }, at: .zero)
+  }
+
+  private func modelServices(within budget: Budget?, for run: OpenedRun) async throws
+    -> ModelServices?
+  {
+    guard let settings, let budget else { return nil }
+    let services = try ModelServices(
+      settings, budget: budget, humanTeacher: humanTeacher, log: log,
+      image: { try run.fileDigests.content(of: $0) })
+    try await services.recallAnswers(from: run.store)
+    return services
+  }
+
   /// Pauses the run, and waits for the checkpoint that this starts: up to 80 seconds, as systemd
   /// allows 90.
   private func saveTraining(_ loop: ClusterLoop) async throws {
@@ -254,6 +287,9 @@ public struct CoordinatorService: Sendable {
         }
       }
       try await loop.receive(others)
+      // In a run, messages collect while the store syncs. Waking the threads for each one would
+      // cost as much as handling it, and workers hold enough jobs to stay busy meanwhile.
+      if settings == nil, events.count < 64 { try await Task.sleep(for: .milliseconds(15)) }
     }
   }
 
@@ -308,7 +344,7 @@ package enum Fact {
   static let verificationSeed = "verification_seed"
 }
 
-/// Why the workers cannot continue a run, or predictions.
+/// Why the workers cannot continue a run.
 package struct Aborted: Error, CustomStringConvertible {
   package var description: String
 

@@ -3,19 +3,13 @@ import Foundation
 import Logging
 import ComdTransport
 
-/// What the workers of a cluster are connected to: a run, or predictions.
-protocol WorkerHost: Actor {
-  func perform(_ command: Command) throws
-  func warn(_ what: String)
-}
-
 /// Applies changes of the cluster's keys to a running coordinator: new workers may connect, and
 /// revoked ones are disconnected.
 actor KeyUpdates {
   private let allowList: AllowList
   private let revoked: RevokedWorkers
   private let control: MessageServer
-  private let host: any WorkerHost
+  private let loop: ClusterLoop
   private let blobs: BlobServer
   private let log: Logger
   private var ring: KeyRing
@@ -28,13 +22,13 @@ actor KeyUpdates {
   /// - Parameter ring: the keys from which `allowList` was built.
   init(
     _ ring: KeyRing, allowList: AllowList, revoked: RevokedWorkers, control: MessageServer,
-    host: any WorkerHost, blobs: BlobServer, log: Logger
+    loop: ClusterLoop, blobs: BlobServer, log: Logger
   ) {
     self.ring = ring
     self.allowList = allowList
     self.revoked = revoked
     self.control = control
-    self.host = host
+    self.loop = loop
     self.blobs = blobs
     self.log = log
     stamps = Self.stamps(ring)
@@ -72,7 +66,7 @@ actor KeyUpdates {
     }
     try revoked.remove(worker)
     allowList.replace(with: ring.allowList(without: try revoked.names()))
-    try await host.perform(.unrevoke(worker: worker))
+    try await loop.perform(.unrevoke(worker: worker))
     log.notice("\(worker) is readmitted")
   }
 
@@ -98,7 +92,7 @@ actor KeyUpdates {
     for worker in new.revoked.subtracting(before).sorted() {
       log.notice("\(worker) is revoked")
       await blobs.revokePeer(worker)
-      try await host.perform(.revoke(worker: worker))
+      try await loop.perform(.revoke(worker: worker))
     }
     if !admitted.isEmpty { log.notice("new keys: \(admitted.joined(separator: ", "))") }
   }
@@ -110,7 +104,7 @@ actor KeyUpdates {
     where allowed[key] == nil {
       reported.insert(key)
       let name = ring.allowed.first { $0.value == key }?.key
-      await host.warn(
+      await loop.warn(
         name.map { "\($0) was refused: its key is revoked" }
           ?? "a worker with the unknown key \(key) was refused; check its access file"
       )

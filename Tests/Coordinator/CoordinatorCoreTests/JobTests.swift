@@ -20,14 +20,24 @@ struct JobTests {
     #expect(effects.messages(to: alice) == [.assign([assignment])])
   }
 
-  @Test("of a prediction leaves nothing of its image in the queue, however many there are")
+  @Test("of a prediction is not stored, and leaves nothing behind whether it succeeds or fails")
   func predictionForgets() throws {
-    let job = try #require(Driver(instructions: 1).machine.scheduler.board.entries[JobID(1)]?.job)
-    var open = PredictionScheduler(firstJob: 1, at: .zero).scheduler.board.open
-    open.insert(job, failedOn: [], attempts: 0, aloneFrom: nil, cannotConfirm: nil)
-    #expect(open.groups.count == 1)
-    open.remove(job.id)
-    #expect(open.groups.isEmpty)
+    var driver = Driver(instructions: 2) { $0 = .prediction }
+    #expect(!driver.machine.scheduler.board.open.groups.isEmpty)
+    var effects = driver.join(alice) + driver.beat(alice, credit: 2)
+    let given = effects.assignments(to: alice)
+    try #require(given.count == 2)
+    effects += driver.report(given[0], "yes", from: alice)
+    effects += driver.fail(given[1], on: alice) + driver.beat(alice, credit: 2)
+    effects += driver.fail(try #require(effects.assignments(to: alice).last), on: alice)
+
+    #expect(effects.persisted.isEmpty)
+    let outcomes = effects.delivered.map(\.outcome)
+    try #require(outcomes.count == 2)
+    #expect(outcomes[0] == .success(testResult("yes")))
+    if case .failure = outcomes[1] {} else { Issue.record("the second job has no failure") }
+    let board = driver.machine.scheduler.board
+    #expect(board.entries.isEmpty && board.byAddress.isEmpty && board.open.groups.isEmpty)
   }
 
   @Test("that an endpoint rejects is quarantined at once: its worker has already retried")

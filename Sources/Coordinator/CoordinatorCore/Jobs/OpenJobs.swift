@@ -164,7 +164,9 @@ struct OpenJobs: Sendable {
   /// Clears the image affinity of all workers; only allowed while no job is queued.
   mutating func forgetHomes() {
     precondition(isEmpty, "image affinity is reset only between phases")
-    self = OpenJobs()
+    var empty = OpenJobs()
+    empty.keepsHomes = keepsHomes
+    self = empty
   }
 
   /// Jobs with results that none of these workers can confirm, in id order.

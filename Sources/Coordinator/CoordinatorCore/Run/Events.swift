@@ -95,7 +95,8 @@ public struct EndedJob: Hashable, Sendable {
   public var id: JobID
   public var label: JobLabel
   public var address: Digest
-  /// Nil if the job was quarantined or declined.
+  /// Nil if the job was quarantined or declined. If the state machine is not durable, a quarantined
+  /// job has its last failure instead.
   public var outcome: JobOutcome?
   /// Nil unless the job was declined.
   public var limit: ReachedLimit?

@@ -6,6 +6,9 @@ public struct MachineSettings: Hashable, Sendable {
   public var run: String
   /// The kernel set that the run is pinned to; nil until its first worker decides it.
   public var kernelSet: String?
+  /// False if the caller keeps the results itself. Nothing is then stored, and nothing is kept
+  /// about a job that has ended, so any number of jobs fit in bounded memory and disk space.
+  public var isDurable = true
   /// Whether results are looked up by address before jobs are handed out.
   public var reuse = true
   public var timing = Timing()
@@ -31,6 +34,20 @@ public struct MachineSettings: Hashable, Sendable {
   static let alwaysToleratedFailures = 10
 
   public init(run: String) { self.run = run }
+
+  /// For the predictions of one model, which belong to no run.
+  public static var prediction: MachineSettings {
+    var settings = MachineSettings(run: "predict")
+    settings.isDurable = false
+    settings.reuse = false
+    // An image that cannot be decoded should not be tried six times.
+    settings.limits.failuresMax = 2
+    // Two batches: a worker computes one while the next is on its way.
+    settings.limits.heldJobsMax = 64
+    // The window depends only on the number of workers.
+    settings.limits.askedAheadMax = 0
+    return settings
+  }
 }
 
 /// Limits, and what happens when each is reached.

@@ -54,6 +54,7 @@ public struct RunMachine: Sendable {
       limits: settings.limits, timing: settings.timing)
     board.hasExternalEngine = settings.hasExternalEngine
     board.verification = settings.verification
+    board.open.keepsHomes = settings.isDurable
     board.servers.expect(settings.servedModels + [ExternalFineTuning.model])
     for model in restored.workingModels {
       board.trials[model, default: ModelTrials()].hasWorked = true
@@ -97,7 +98,7 @@ public struct RunMachine: Sendable {
     tellTrainingOfDepartures(&effects)
     if effects.wrong.isEmpty { advance(at: now, &effects) }
     if !effects.wrong.isEmpty { excludeFaultyWorkers(&effects) }
-    return effects.list
+    return settings.isDurable ? effects.list : effects.list.filter(\.isNeededWithoutStore)
   }
 
   /// Makes all decisions that the event has enabled.
@@ -194,13 +195,22 @@ public struct RunMachine: Sendable {
   }
 
   private mutating func deliverEndedJobs(_ effects: inout Effects) {
-    let ended = effects.settled
+    let ended = settings.isDurable ? effects.settled : effects.settled.map { forget($0) }
     effects.settled = []
     if let job = ended.first(where: { $0.label.array == .externalTraining }) {
       endExternalTraining(job, &effects)
     } else if !ended.isEmpty {
       effects.request(.deliver(ended))
     }
+  }
+
+  /// Takes a quarantined job off the board, and gives it its last failure as its outcome.
+  private mutating func forget(_ job: EndedJob) -> EndedJob {
+    guard let entry = scheduler.board.entries[job.id], case .quarantined(let reason) = entry.state
+    else { return job }
+    scheduler.board.entries[job.id] = nil
+    scheduler.board.byAddress[job.address] = nil
+    return EndedJob(entry.job, .failure(entry.failure ?? .machineFault("\(reason)")))
   }
 
   // MARK: - Workers and operators
@@ -275,5 +285,16 @@ public struct RunMachine: Sendable {
     }
     effects.request(.startAgain)
     isReplaced = true
+  }
+}
+
+extension Effect {
+  /// Without a store, there is only one phase, and the caller learns of a job's failure from its
+  /// outcome.
+  fileprivate var isNeededWithoutStore: Bool {
+    switch self {
+    case .persist, .note(.failed), .note(.quarantined), .note(.phase): false
+    case .send, .request, .note: true
+    }
   }
 }

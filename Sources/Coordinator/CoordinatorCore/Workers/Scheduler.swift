@@ -3,7 +3,7 @@ import ComdDomain
 /// Decides which workers take part and which of them gets which job.
 ///
 /// It connects a `WorkerRegistry` with a `JobBoard`, and knows nothing of phases or training. Like
-/// `RunMachine`, which contains one, it is pure. `PredictionScheduler` uses one without a run.
+/// `RunMachine`, which contains one, it is pure.
 struct Scheduler: Sendable {
   /// The name that workers are told.
   private let name: String

@@ -1,9 +1,11 @@
 import ComdChatTemplates
 import ClusterFixtures
 import ComdDomain
+import ComdLocks
 import Logging
 import ComdPromptEncoding
 import ComdSettings
+import ComdStore
 import TestSupport
 import Testing
 import ComdTransport
@@ -12,8 +14,8 @@ import ComdWireFormat
 @testable import ComdCoordinatorRuntime
 
 @Suite("Predictions on a cluster", .timeLimit(.minutes(5)))
-struct PredictionClusterTests {
-  /// Submits requests with these prompts, then connects two scripted workers.
+struct ClusterBackendTests {
+  /// Submits requests with these prompts to a coordinator with two scripted workers.
   ///
   /// - Returns: how each request ended, and the jobs that the workers were given.
   private func predict(_ prompts: [String], outcome: @escaping @Sendable (Assignment) -> JobOutcome)
@@ -26,31 +28,40 @@ struct PredictionClusterTests {
       folder: tiny.folder + "/keys", workers: ["w1", "w2"], control: "tcp://127.0.0.1:1",
       bulk: "tcp://127.0.0.1:1")
     let student = settings.models.student
-    let cluster = try PredictionCluster(
-      modelFiles: CheckedModel(student.path, student.chatTemplate).paths, at: settings.coordinator,
-      keysFolder: ring.folder, folder: tiny.folder + "/predict",
-      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-    let answers = prompts.map { prompt in
-      let request = GenerationRequest(
-        model: cluster.model, prompt: Prompt([.text(prompt)]),
-        sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-      return Task { try await cluster.answer(request, images: []).outcome }
+    let accesses = try ["w1", "w2"].map { try AccessFile(reading: ring.accessPath(worker: $0)) }
+    let workers = Mutex<[Task<Set<JobID>, any Error>]>([])
+    let ends = Mutex<[Result<JobOutcome, any Error>]>([])
+    let folder = tiny.folder + "/predict"
+    // If the coordinator fails, the requests have its error.
+    try? await CoordinatorService.predict(
+      withModel: CheckedModel(student.path, student.chatTemplate).paths, at: settings.coordinator,
+      keysFolder: ring.folder, folder: folder,
+      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+    ) { control, _ in
+      let started = accesses.map { access in
+        Task { try await work(as: access.worker, access, at: control, outcome) }
+      }
+      workers.withLock { $0 = started }
+    } body: { backend, model in
+      let answers = prompts.map { prompt in
+        let request = GenerationRequest(
+          model: model, prompt: Prompt([.text(prompt)]),
+          sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
+        return Task { try await backend.answer(request, images: []).outcome }
+      }
+      for answer in answers {
+        let end = await answer.result
+        ends.withLock { $0.append(end) }
+      }
     }
-    let running = Task { try await cluster.run() }
-    let workers = try ["w1", "w2"].map { name in
-      let access = try AccessFile(reading: ring.accessPath(worker: name))
-      return Task { try await work(as: name, access, at: cluster.endpoints.control, outcome) }
-    }
-    var ends: [Result<JobOutcome, any Error>] = []
-    for answer in answers { ends.append(await answer.result) }
-    running.cancel()
-    _ = await running.result
+    #expect(try RunStore(reading: folder).restore().jobsCreated == 0, "no job is stored")
+    #expect(ends.withLock { $0.count } == prompts.count)
     var jobs: Set<JobID> = []
-    for worker in workers {
+    for worker in workers.withLock({ $0 }) {
       worker.cancel()
       jobs.formUnion(try await worker.value)
     }
-    return (ends, jobs)
+    return (ends.withLock { $0 }, jobs)
   }
 
   @Test("give every request its own outcome, and equal requests one job")
