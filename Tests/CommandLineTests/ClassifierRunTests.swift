@@ -75,10 +75,10 @@ struct ClassifierRunTests {
     let trial = try await TaskTrial(images: 1_200)
     let teacher = TaskTrial.models + "/teacher"
     let path = trial.folder.path(_:)
-    let run = try await trial.comd(
+    try await trial.comd(
       "run", "--teacher", teacher, "--student", teacher + ":48", "--images", trial.images,
       "--prompt", "is there a circle ?", "--choices", "yes,no", "--dir", path("run"))
-    #expect(run.output.contains("Easy images leave the encoder early"))
+    #expect(try reportText(trial.report("run")).contains("Easy images leave the encoder early"))
     #expect(try trial.text("run/student/README.md").contains("always runs at full depth"))
     try await trial.comd("export", path("run/student"), "--out", path("student.onnx"))
 
@@ -292,10 +292,10 @@ struct ClassifierRunTests {
   func anotherStudent() async throws {
     let trial = try await TaskTrial(images: 200)
     let encoder = TaskTrial.models + "/teacher:48"
-    let first = try await trial.run("first", "--choices", Self.choices, "--student", encoder)
+    try await trial.run("first", "--choices", Self.choices, "--student", encoder)
     let tried = try #require(try trial.report("first").verdict?.classifier)
     #expect(tried.trials.map(\.student) == [1, 2, 4].map { "\(encoder):\($0)" })
-    #expect(first.output.contains(tried.rerun + " --student NAME"))
+    #expect(try reportText(trial.report("first")).contains(tried.rerun + " --student NAME"))
     #expect(try trial.text("first/report.html").contains("a ring marks the student"))
     let other = try #require(tried.trials.dropLast().last { $0 != tried.chosen })
     try await trial.run(

@@ -28,7 +28,7 @@ struct ForeignRunTests {
       guard var report = try? RunReport(json: Data(variant.utf8), path: "") else { continue }
       accepted += 1
       _ = (reportText(report), reportPage(report), report.verdict?.modelCardLine)
-      report.verdict?.setReview(Verdict.Review(ImageTask(prompt: "?", answer: .text), []))
+      report.verdict?.review = Verdict.Review(ImageTask(prompt: "?", answer: .text), [])
     }
     #expect(accepted > 0)
   }

@@ -38,7 +38,7 @@ struct NewcomerTests {
     let verdict = try makeVerdict(teacher: answers) { number in
       TaskAnswer(text: number < 10 ? "a" : answers[number], confidence: 0.9)
     }
-    #expect(verdict.headline.hasSuffix("not good enough. It is unreliable on 'rare'."))
+    #expect(verdict.wording.headline.hasSuffix("not good enough. It is unreliable on 'rare'."))
   }
 
   @Test("gets a larger validation set from the command that an inconclusive verdict advises")
@@ -60,8 +60,24 @@ struct NewcomerTests {
     let verdict = try makeVerdict(teacher: answers, target: 0.97) { number in
       TaskAnswer(text: answers[number], confidence: 0.9)
     }
-    #expect(verdict.outcome == .unknown && verdict.advice[0].contains("--validation-size"))
-    #expect(!verdict.advice.joined().contains(/larger --student|comd review|Add images/))
+    #expect(verdict.outcome == .unknown && verdict.adviceSentences[0].contains("--validation-size"))
+    #expect(!verdict.adviceSentences.joined().contains(/larger --student|comd review|Add images/))
+  }
+
+  @Test("sees a verdict of at most 24 lines, with two things to do, and the rest in the report")
+  func briefVerdict() async throws {
+    let trial = try await TaskTrial(images: 400)
+    let options = ["--student", Self.teacher + ":16", "--target", "0.999"]
+    let (output, _) = try await classify(trial, options)
+    // The temporary folder's path is far longer than that of a usual run.
+    let shown = output.replacing(trial.folder.path("first"), with: "runs/first")
+    let lines = shown.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
+    #expect(lines.map { max(1, ($0.count + 99) / 100) }.reduce(0, +) <= 24, "\(output)")
+    #expect(lines.count { $0.hasPrefix("- ") } == 2)
+
+    let command = try #require(output.firstMatch(of: /: comd (report .*)/))
+    let full = try await trial.comd(more: command.1.split(separator: " ").map(String.init)).output
+    #expect(full.ranges(of: "\n- ").count > 2 && full.contains("majority-class baseline"))
   }
 
   @Test("can preview labeling, pays for no answer twice, and can then get a verdict as advised")

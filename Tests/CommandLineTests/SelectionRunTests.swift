@@ -18,12 +18,12 @@ struct SelectionRunTests {
       "task.yaml", trial.text("task.yaml") + "\nmethod: { iterations: 3, selection: margin }")
     let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
     let run = ["run", "--config", config, "--dir"]
-    let (output, _) = try await trial.comd(more: run + [one, "--workers", "1"])
+    try await trial.comd(more: run + [one, "--workers", "1"])
     let report = try trial.report("one")
     #expect(report.iterations.map(\.pools?.tuning) == [30, 30, 30])
     #expect(report.iterations.map(\.candidates) == [240, 240, nil])
     #expect(report.costs?.compactMap { $0.models["teacher"]?.images }.reduce(0, +) == 136)
-    #expect(output.contains("twice as many answers (180)"))
+    #expect(try await trial.comd("report", one).output.contains("twice as many answers (180)"))
     let images = try trial.text("one/review.csv").split(separator: "\n").dropFirst()
     #expect(Set(images.map { $0.prefix { $0 != "," } }).count == 120)
 

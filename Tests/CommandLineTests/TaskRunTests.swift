@@ -79,7 +79,8 @@ struct TaskRunTests {
     let (output, _) = try await trial.comd(
       "run", "--config", config, "--dir", one, "--workers", "1")
     let verdict = try #require(try trial.report("one").verdict)
-    #expect(output.hasPrefix(verdict.headline) && output.contains("teacher ↓ student →"))
+    #expect(output.hasPrefix(verdict.wording.headline))
+    #expect(try reportText(trial.report("one")).contains("teacher ↓ student →"))
     #expect(verdict.agreement.student.total == 75 && verdict.beatsMajority)
     #expect(verdict.student?.imagesPerSecond ?? 0 > 0)
     let memory = try [verdict.student, verdict.teacher].map { try #require($0?.peakBytes) }
@@ -87,7 +88,7 @@ struct TaskRunTests {
     let page = try trial.text("one/report.html")
     let firstScreen = page.components(separatedBy: "<h2>")[0]
     #expect(page.contains("Confusion matrix") && firstScreen.contains("<h1>\(verdict.prompt)</h1>"))
-    #expect(firstScreen.contains(verdict.headline) && firstScreen.contains("<svg"))
+    #expect(firstScreen.contains(verdict.wording.headline) && firstScreen.contains("<svg"))
     #expect(firstScreen.ranges(of: "<img ").count == 6)
 
     let training = Reaction(texts: ["opened for w2", "durable: fine-tuning 1 step"]) { _ in
@@ -195,11 +196,10 @@ struct TaskRunTests {
       "--schema", schema, "--resolution", "16", "--workers", "1",
     ]
     let first = trial.folder.path("first")
-    let (output, log) = try await trial.comd("run", "--dir", first, more: options)
-    #expect(
-      log.contains("18 training images are probably too few")
-        && output.contains("a larger --student"))
+    let (_, log) = try await trial.comd("run", "--dir", first, more: options)
+    #expect(log.contains("18 training images are probably too few"))
     let report = try trial.report("first")
+    #expect(report.verdict?.advice.contains(.useLargerStudent) == true)
     #expect(report.pretraining == nil && report.verdict?.fields.map(\.name) == ["red"])
     try await trial.comd(
       "predict", first + "/student", trial.images, "--out", trial.folder.path("a.jsonl"))
@@ -246,7 +246,8 @@ struct TaskRunTests {
     }
     let first = try await run(
       "a", reaction: Reaction(texts: ["durable: phase answering 1"]) { kill($0, SIGKILL) })
-    let (output, log) = try await run("a")
+    let (_, log) = try await run("a")
+    let output = try reportText(trial.report("a"))
     let measured = try #require(try trial.report("a").verdict?.input)
     let chosen = try #require(measured.chosen)
     #expect(measured.inputs.map(\.name).starts(with: ["16", "16:padded", "32", "32:padded"]))
@@ -269,7 +270,6 @@ struct TaskRunTests {
   @Test("calls its student slow only if it is, whatever the outcome", arguments: [1, 9])
   func slowStudent(rate: Double) {
     var verdict = Verdict(ImageTask(prompt: "?", answer: .text), [], training: [])
-    verdict.outcome = .notGoodEnough
     verdict.teacher = .init(imagesPerSecond: 2, peakBytes: nil, costPerImage: nil, isEndpoint: true)
     verdict.student = verdict.teacher
     verdict.student?.imagesPerSecond = rate

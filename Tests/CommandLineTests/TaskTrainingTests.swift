@@ -67,7 +67,7 @@ struct TaskTrainingTests {
     }
     let server = try ScriptedServer { _, _ in .json(completion("a page")) }
     defer { server.close() }
-    let (output, _) = try await trial.comd(
+    try await trial.comd(
       "run", "--teacher", server.url, "--teacher-model", "m", "--images",
       trial.folder.path("pages"), "--student",
       fixture("Transformer/smolvlm"), "--prompt", "What?", "--max-new-tokens", "8", "--group-by",
@@ -76,6 +76,7 @@ struct TaskTrainingTests {
     let tried = try #require(measured.trimming)
     #expect(tried.map(\.name) == ["16", "16:trimmed"] && (8...20).contains(tried[0].losses.count))
     #expect(zip(tried[0].losses, tried[1].losses).allSatisfy { $0 != $1 })
+    let (output, _) = try await trial.comd("report", trial.folder.path("run"))
     #expect(output.contains("images with blank margins") && server.questions.count == 80)
   }
 }

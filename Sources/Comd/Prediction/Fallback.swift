@@ -107,7 +107,7 @@ actor FallbackTeacher {
     }
     guard record.count > 0 else {
       throw ComdError.invalidInput(
-        "the student has no threshold for --fallback. \(Verdict.noValidationSentence)")
+        "the student has no threshold for --fallback. \(VerdictWording.noValidationSet)")
     }
     guard let initial = FallbackAudit(record, agreement: agreement) else {
       let needed = ConfidenceRecord.imagesNeeded(for: agreement, students: record.students)

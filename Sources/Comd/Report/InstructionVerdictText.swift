@@ -58,30 +58,6 @@ extension InstructionVerdict {
       """
   }
 
-  /// What the verdict says first.
-  private enum Outcome {
-    case improved, worse, guessing, unmeasured, uncontrolled, unchanged
-  }
-
-  private var outcome: Outcome {
-    if hasImproved { return .improved }
-    if overall.isWorse { return .worse }
-    /// Whether so many answers are not measured that they may hide a gain over a baseline.
-    func lacksJudge(baseline: Int?) -> Bool {
-      !hasJudgedSample && 5 * ((unmeasuredAnswers ?? 0) + (baseline ?? 0)) > overall.questions
-    }
-    if overall.control != nil, !overall.usesImage {
-      return lacksJudge(baseline: unmeasuredControlAnswers) ? .unmeasured : .guessing
-    }
-    if overall.isBetter { return .uncontrolled }
-    return lacksJudge(baseline: unmeasuredAnswersBefore) ? .unmeasured : .unchanged
-  }
-
-  /// Whether the judged answers stand for all unmeasured ones.
-  private var hasJudgedSample: Bool {
-    (judgedQuestions ?? 0) >= Self.judgedSampleMin && answersWithoutScores == nil
-  }
-
   private var headline: String {
     switch outcome {
     case .improved: "The student has improved."

@@ -32,7 +32,7 @@ struct Overview {
 
 extension Verdict {
   func overview(lead: ReportLead?, image: (Digest) -> [UInt8]?) -> Overview {
-    let cards = (examples ?? []).prefix(6).map { example in
+    let cards = (details.examples ?? []).prefix(6).map { example in
       let answers = [
         ("teacher", Optional(shortened(example.teacher))),
         ("student", example.student.map(shortened)),
@@ -40,10 +40,11 @@ extension Verdict {
       return imageCard(image(example.digest), name: example.image, answers)
     }
     let gallery = Overview.gallery(
-      "Examples from the \(hasValidationSet ? "validation" : "training") set", cards)
+      "Examples from the \(measurements.hasValidationSet ? "validation" : "training") set", cards)
     guard let lead else {
       return Overview(
-        headline: headline, findings: reasons, chart: agreementChart, examples: gallery)
+        headline: wording.headline, findings: wording.reasons, chart: agreementChart,
+        examples: gallery)
     }
     return Overview(
       headline: lead.headline, findings: lead.findings, chart: lead.chart, examples: gallery)
@@ -51,18 +52,18 @@ extension Verdict {
 
   /// The total, and the classes or fields with the lowest agreement.
   private var agreementChart: String {
-    guard agreement.student.total > 0 else { return "" }
-    let parts = (classes + fields).filter { $0.student.total > 0 }
+    guard measurements.agreement.student.total > 0 else { return "" }
+    let parts = (measurements.classes + measurements.fields).filter { $0.student.total > 0 }
     let lowestFirst = parts.sorted { $0.student.value < $1.student.value }
-    let rows = ([agreement] + lowestFirst).prefix(Overview.rowsMax).map { part in
+    let rows = ([measurements.agreement] + lowestFirst).prefix(Overview.rowsMax).map { part in
       ChartRow(
         name: part.name, value: part.student.value, interval: part.student.interval,
         label: percent(part.student.value))
     }
-    let decides = !restsOnLabels && !restsOnReview && !followsNames
+    let decides = !measurements.restsOnLabels && !restsOnReview && !followsNames
     return rowChart(
-      "\(capitalized(measure)), lowest first, with 95 % intervals", rows,
-      target: decides ? agreementMin : nil)
+      "\(capitalized(wording.measure)), lowest first, with 95 % intervals", rows,
+      target: decides ? measurements.agreementMin : nil)
   }
 }
 

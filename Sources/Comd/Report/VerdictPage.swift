@@ -7,7 +7,7 @@ extension Verdict {
   ///
   /// - Parameter image: an image of the run as a thumbnail; nil if its file is gone.
   func html(lead: ReportLead? = nil, image: (Digest) -> [UInt8]?) -> String {
-    let cards = disagreements.map {
+    let cards = details.disagreements.map {
       imageCard(
         image($0.digest), name: $0.image,
         [
@@ -15,12 +15,14 @@ extension Verdict {
           ("label", $0.label),
         ])
     }
-    let verdict = ((hasValidationSet ? [headline] : []) + reasons).joined(separator: " ")
-    let changes = advice.map { "<li>\(withCode($0))</li>" }.joined()
+    let headline = measurements.hasValidationSet ? [wording.headline] : []
+    let verdict = (headline + wording.reasons).joined(separator: " ")
+    let changes = adviceSentences.map { "<li>\(withCode($0))</li>" }.joined()
+    let reuse = reuseSentence.map { "<p>\(withCode($0))</p>" } ?? ""
     return """
       \(overview(lead: lead, image: image).html)
       \(lead == nil ? "" : "<h2>The student alone</h2><p>\(withCode(verdict))</p>")
-      \(advice.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>")
+      \(changes.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>\(reuse)")
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
       \(htmlTable("Precision and recall of each tag, against the teacher", tagTable()))
       \(htmlTable("Accuracy on human labels", accuracyTable))
@@ -36,7 +38,7 @@ extension Verdict {
 
   /// A line for each encoder, through its depths.
   private var trialChart: String {
-    guard let classifier, classifier.trials.count > 1 else { return "" }
+    guard let classifier = details.classifier, classifier.trials.count > 1 else { return "" }
     var lines: [ChartLine] = []
     for trial in classifier.trials {
       guard let speed = trial.imagesPerSecond, speed > 0 else { continue }
@@ -53,6 +55,7 @@ extension Verdict {
 
   /// Each cell is shaded by its share of the row.
   private var confusionMatrix: String {
+    let (classes, confusion) = (measurements.classes, measurements.confusion)
     if confusion.isEmpty { return "" }
     let head = classes.map { "<th><span>\(escaped(shortened($0.name)))</span></th>" }.joined()
     let rows = zip(classes, confusion).map { own, counts in

@@ -196,8 +196,8 @@ package actor ReviewSession {
   package var result: [String] {
     let review = review
     var verdict = report.verdict
-    verdict?.setReview(begunReview)
-    var lines = verdict.map { [$0.headline] + $0.reviewSentences + $0.doubts } ?? []
+    verdict?.review = begunReview
+    var lines = (verdict?.wording).map { [$0.headline] + $0.review + $0.doubts } ?? []
     if state.decisions.isEmpty, begunReview == nil { lines = ["No image has been reviewed yet."] }
     if hasFavoredNames {
       lines.insert("The zero-shot classifier was right more often than the teacher.", at: 0)
@@ -221,7 +221,7 @@ package actor ReviewSession {
   package func publish() throws {
     if isPublished { return }
     let review = begunReview
-    report.verdict?.setReview(review)
+    report.verdict?.review = review
     try store.setValue(RunStore.reviewFact, review)
     if let secondOpinion {
       report.verdict?.secondOpinion = secondOpinion

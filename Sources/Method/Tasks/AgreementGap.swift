@@ -1,6 +1,5 @@
 public import ComdDomain
 import ComdEvaluation
-import Foundation
 
 /// A sign that the validation set flatters the student: it agrees clearly more often on images that
 /// are related to its training images than on others. New images are usually of the second kind.
@@ -62,26 +61,4 @@ public struct AgreementGap: Codable, Equatable, Sendable {
 
   /// Whether the student misses the target on unrelated images, so that its verdict is in doubt.
   func undermines(target: Double) -> Bool { unrelated.interval.upperBound < target }
-
-  /// A warning that states both agreements, and says what the user can do.
-  var sentence: String {
-    let high = String(format: "%.1f %%", 100 * related.value)
-    let low = String(format: "%.1f %%", 100 * unrelated.value)
-    let finding =
-      switch relation {
-      case .folder:
-        "in cross-validation, agreement is \(high) within folders, but \(low) across them. To "
-          + "measure it on new folders, use --group-by folder"
-      case .series:
-        "in cross-validation, agreement is \(high) within series of consecutive file names, but "
-          + "\(low) across them. To measure it on new series, put each into a folder and use "
-          + "--group-by folder"
-      case .neighbor:
-        "agreement is \(high) on the \(related.total) validation images that look like a training "
-          + "image, but \(low) on the other \(unrelated.total). To measure it on new scenes, put "
-          + "each into a folder and use --group-by folder"
-      }
-    return "The result may be optimistic: \(finding); if new images come from the same sources, "
-      + "use --group-by none."
-  }
 }

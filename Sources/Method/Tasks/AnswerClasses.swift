@@ -111,7 +111,6 @@ public struct WeakClass: Codable, Equatable, Sendable {
   }
 
   static let imagesMin = 3
-  private static let namesMax = 20
 
   public var name: String
   public var kind: Kind
@@ -133,24 +132,6 @@ public struct WeakClass: Codable, Equatable, Sendable {
   }
 
   func isSignificant(target: Double) -> Bool { upperBound < target }
-
-  static func sentences(about classes: [WeakClass]) -> [String] {
-    let missed = classes.filter { $0.kind == .missed }.map {
-      "\($0.name.prefix(60)) (\($0.count) of \($0.total))"
-    }
-    let falselyGiven = classes.filter { $0.kind == .falselyGiven }.map {
-      "\($0.name.prefix(60)) (right in \($0.count) of \($0.total))"
-    }
-    return sentence("The student often misses", missed)
-      + sentence("The student often falsely gives", falselyGiven)
-  }
-
-  /// Returns one sentence that ends with the first `namesMax` names, or none if there is no name.
-  static func sentence(_ start: String, _ names: [String]) -> [String] {
-    if names.isEmpty { return [] }
-    let end = names.count > namesMax ? ", …." : "."
-    return [start + " " + names.prefix(namesMax).joined(separator: ", ") + end]
-  }
 }
 
 func occurrences<Element: Hashable>(of elements: [Element]) -> [Element: Int] {

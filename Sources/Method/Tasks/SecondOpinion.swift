@@ -152,23 +152,3 @@ extension ClassHeads {
     heads.firstIndex { $0.name == field.name }
   }
 }
-
-extension Verdict {
-  /// Whether the student was trained to contradict the teacher where the class names do.
-  public var followsNames: Bool { secondOpinion?.overruledAnswers != nil }
-
-  /// Takes in a second opinion, before any `setReview`. If the student follows the names, a low
-  /// agreement is intended, so only labels or a review can show that it is not good enough.
-  public mutating func setSecondOpinion(_ opinion: SecondOpinion?) {
-    secondOpinion = opinion
-    // That list is about the teacher's answers.
-    if followsNames { untrainedClasses = nil }
-    guard followsNames, !restsOnLabels, outcome != .goodEnough else { return }
-    outcome = .unknown
-    moreImages = nil
-    fallbackShare = nil
-    fallbackShareAtTarget = nil
-    reservations = doubts
-    weakClasses = nil
-  }
-}

@@ -84,7 +84,7 @@ extension TaskResults {
 
       \(verdict.modelCardLine)
 
-      \(verdict.hasValidationSet ? measurements : Verdict.noValidationSentence + "\n")
+      \(verdict.hasValidationSet ? measurements : VerdictWording.noValidationSet + "\n")
       ## Use
 
           comd predict THIS_FOLDER photos --out answers.jsonl
@@ -162,16 +162,13 @@ extension Verdict {
   private static let modelCardLineStart = "Verdict: **"
 
   package var modelCardLine: String {
-    let bar = target.map { String(format: "The target is %g %% \(measure).", 100 * $0) }
-    let sentences = restsOnReview ? doubts : reservations + [moreImagesSentence].compactMap(\.self)
-    let all = [bar].compactMap(\.self) + reviewSentences + sentences + cautions
-    return Self.modelCardLineStart + "\(outcome.rawValue)**."
-      + all.map { " " + Markdown.text($0) }.joined()
+    let sentences = wording.summary.map { " " + Markdown.text($0) }
+    return Self.modelCardLineStart + "\(outcome.rawValue)**." + sentences.joined()
   }
 
   /// A table with a blank line before it; empty without tags.
   fileprivate var modelCardTags: String {
-    guard let tags else { return "" }
+    guard let tags = measurements.tags else { return "" }
     func cell(_ share: Proportion) -> String {
       if share.total == 0 { return "–" }
       return String(format: "%.1f %%", 100 * share.value) + " (\(share.count) of \(share.total))"

@@ -8,8 +8,8 @@ struct TaskPlan: Codable, Sendable {
   /// The generated images that measure a model's prior; empty if choices are not corrected.
   var priorImages: [Digest]
   var appearance: Appearance?
-  /// Why the validation set may not be new to the student, as sentences of the verdict.
-  var leaks: [String]?
+  /// Why the validation set may not be new to the student.
+  var leaks: [Verdict.Leak]?
   /// See `DrawnSplit.findNeighbored()`.
   var neighbored: [Digest]?
   /// See `RunAnswers.seenBefore`.
@@ -26,7 +26,8 @@ struct TaskPlan: Codable, Sendable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case split, appearance, leaks, neighbored
+    case split, appearance, neighbored
+    case leaks = "possible_leaks"
     case unusedLabels = "unused_labels"
     case seenBefore = "seen_before"
     case reusesSelectedImages = "reuses_selected_images"

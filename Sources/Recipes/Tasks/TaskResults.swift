@@ -59,7 +59,7 @@ struct TaskResults {
     verdict.corrections = Corrections(count: taught.count(where: \.isCorrected), of: taught.count)
     let reviewedOpinion: SecondOpinion? = try store.value(RunStore.reviewedOpinionFact)
     verdict.setSecondOpinion(reviewedOpinion ?? student.secondOpinion)
-    verdict.setReview(try store.value(RunStore.reviewFact))
+    verdict.review = try store.value(RunStore.reviewFact)
     verdict.input = try store.value(inputTrialFact)
     verdict.notes = try notes(on: split)
 

@@ -114,8 +114,8 @@ struct AgreementGapTests {
     }
     let low = try verdict(across: 480)
     #expect(low.outcome == .unknown && low.cautions.isEmpty)
-    #expect(low.doubts[0].contains("100.0 % within folders, but 48.0 % across them"))
+    #expect(low.wording.doubts[0].contains("100.0 % within folders, but 48.0 % across them"))
     let high = try verdict(across: 930)
-    #expect(high.outcome == .goodEnough && high.cautions[0].contains("--group-by folder"))
+    #expect(high.outcome == .goodEnough && high.wording.cautions[0].contains("--group-by folder"))
   }
 }

@@ -70,11 +70,11 @@ struct ReviewSimulationTests {
       let rows = World(kind: .balanced, images: 200).draw(agreement: agreement, &random)
       var verdict = Verdict(Self.task, rows, training: ["a"])
       let before = verdict
-      verdict.setReview(review(wins: wins, losses: losses))
+      verdict.review = review(wins: wins, losses: losses)
       #expect(verdict.outcome == expected && before.outcome != expected)
-      verdict.setReview(review(wins: 1, losses: 1, undecidedAt: 1))
+      verdict.review = review(wins: 1, losses: 1, undecidedAt: 1)
       #expect(verdict.outcome == before.outcome)
-      verdict.setReview(nil)
+      verdict.review = nil
       #expect(verdict == before)
     }
   }

@@ -77,12 +77,14 @@ struct TagTests {
     #expect(world.verdict(clean(0..<400)).outcome == .goodEnough)
     let never = world.verdict(missed() + clean(8..<400))
     #expect(never.outcome == .notGoodEnough && never.doubts.isEmpty)
-    #expect(never.reservations == ["The student often misses tags: litter (0 of 8)."])
+    #expect(never.wording.reservations == ["The student often misses tags: litter (0 of 8)."])
     let invented = (0..<8).map { world.row($0, teacher: false, student: true) }
     let falsely = world.verdict(invented + clean(8..<400))
     #expect(falsely.outcome == .notGoodEnough)
     #expect(
-      falsely.reservations == ["The student often falsely gives tags: litter (right in 0 of 8)."])
+      falsely.wording.reservations == [
+        "The student often falsely gives tags: litter (right in 0 of 8)."
+      ])
   }
 
   @Test("recommends a fallback only if that gets the images of the missed tag")
@@ -121,16 +123,17 @@ struct TagTests {
         teacher: row.teacher ?? "", student: student,
         decision: row.teacher == student ? nil : decision)
     }
-    verdict.setReview(Verdict.Review(world.task, sample))
+    verdict.review = Verdict.Review(world.task, sample)
     #expect(verdict.restsOnReview)
     #expect(verdict.outcome == (decision == .student ? .goodEnough : .notGoodEnough))
-    #expect(verdict.reviewSentences.joined().contains("litter") == (decision != .student))
+    #expect(verdict.wording.review.joined().contains("litter") == (decision != .student))
   }
 
   @Test("names the tags, enum values and choices that no training image has")
   func untrained() throws {
     let tags = Verdict(world.task, clean(0..<400), training: [world.answer(7, litter: false)])
-    #expect(tags.untrainedClasses == ["tags: litter"] && tags.cautions[0].contains("litter"))
+    #expect(
+      tags.untrainedClasses == ["tags: litter"] && tags.wording.cautions[0].contains("litter"))
     let schema = #"{"properties": {"suit": {"enum": ["clubs", "hearts"]}}}"#
     let cards = ImageTask(prompt: "?", answer: try .init(schema: Array(schema.utf8)))
     #expect(

@@ -58,7 +58,7 @@ struct VerdictTargetTests {
     #expect(targets.map { verdict(labeled, target: $0).outcome } == expected)
     for (target, outcome) in zip(targets, expected) {
       var reviewed = verdict(unlabeled, target: target)
-      reviewed.setReview(review(unlabeled) { _ in .teacher })
+      reviewed.review = review(unlabeled) { _ in .teacher }
       #expect(reviewed.restsOnReview && reviewed.outcome == outcome)
     }
   }
@@ -78,10 +78,10 @@ struct VerdictTargetTests {
     #expect(unsure.difference.lowerBound == review(rows) { _ in .teacher }.difference.lowerBound)
     #expect(unsure.difference.upperBound == review(rows) { _ in .student }.difference.upperBound)
     var found = verdict(rows)
-    found.setReview(unsure)
+    found.review = unsure
     #expect(found.outcome == .notGoodEnough && unsure.better == nil && unsure.cannotTell == 40)
-    #expect(found.reviewSentences.contains { $0.contains("could not tell on 40") })
-    found.setReview(review(rows) { _ in .both })
+    #expect(found.wording.review.contains { $0.contains("could not tell on 40") })
+    found.review = review(rows) { _ in .both }
     #expect(found.outcome == .goodEnough, "that is evidence")
   }
 
@@ -91,8 +91,8 @@ struct VerdictTargetTests {
     var found = verdict(rows)
     var easy = review(rows) { _ in .student }
     easy.favorsStudent = true
-    found.setReview(easy)
+    found.review = easy
     #expect(found.outcome == .notGoodEnough && !found.restsOnReview)
-    #expect(found.reviewSentences.contains { $0.contains("optimistic") })
+    #expect(found.wording.review.contains { $0.contains("optimistic") })
   }
 }

@@ -135,10 +135,11 @@ struct VerdictTests {
     let missed = verdict(right, rows(13, teacher: "c", student: "a", confidence: 1))
     #expect(
       missed.outcome == .notGoodEnough
-        && missed.reservations == ["The student often misses c (0 of 13)."])
+        && missed.wording.reservations == ["The student often misses c (0 of 13)."])
     let unanswered = verdict(right, rows(13, teacher: nil, student: "a"))
     #expect(
-      unanswered.outcome == .unknown && unanswered.reservations[0].contains("never answered c"))
+      unanswered.outcome == .unknown
+        && unanswered.wording.reservations[0].contains("never answered c"))
   }
 
   @Test("accepts a student that is right where its teacher is wrong, unless images may have leaked")
@@ -147,7 +148,23 @@ struct VerdictTests {
       rows(30, teacher: "a", student: "a", label: "a")
       + rows(30, teacher: "a", student: "b", label: "b")
     #expect(verdict(answers).outcome == .goodEnough && !verdict(answers).beatsMajority)
-    #expect(Verdict(task, answers, training: ["a"], leaks: ["Frames."]).outcome == .unknown)
+    let leaked = Verdict(task, answers, training: ["a"], leaks: [.lookalikes(images: 9)])
+    #expect(leaked.outcome == .unknown && leaked.doubts == [.leak(.lookalikes(images: 9))])
+  }
+
+  @Test("is one flat object in JSON, with its outcome, and is the same when it is read again")
+  func json() throws {
+    let answers =
+      rows(200, teacher: "a", student: "a") + rows(200, teacher: "b", student: "b")
+      + rows(13, teacher: "c", student: "a", confidence: 1)
+    var found = Verdict(task, answers, training: ["a"], leaks: [.unknownTrainingImages])
+    found.review = Verdict.Review(task, [])
+    let data = try JSONEncoder().encode(found)
+    let object = try #require(JSONSerialization.jsonObject(with: data) as? [String: Any])
+    #expect(object["outcome"] as? String == "not-good-enough")
+    #expect((object["reservations"] as? [String])?.count == 2)
+    #expect(Set(object.keys).isSuperset(of: ["agreement", "prompt", "outcomeBeforeReview"]))
+    #expect(try JSONDecoder().decode(Verdict.self, from: data) == found)
   }
 
   @Test("counts the vision encoder's time although its output was cached")
@@ -239,7 +256,10 @@ struct VerdictTests {
     }
     let described = verdict(prompt: "Describe the image.")
     #expect(described.outcome == .unknown && described.agreement.student.count == 0)
-    #expect(described.cautions.contains { $0.hasPrefix("50 of the student's 50 answers were not") })
+    #expect(
+      described.wording.cautions.contains {
+        $0.hasPrefix("50 of the student's 50 answers were not")
+      })
     #expect(verdict(prompt: "Transcribe the text.").outcome == .notGoodEnough)
   }
 

@@ -4,37 +4,24 @@ import ComdDomain
 import ComdTasks
 
 extension TaskPlanner {
-  /// Sentences about why the validation set may be too easy, or may not be new to the student.
+  /// Why the validation set may be too easy, or may not be new to the student.
   ///
   /// - Parameter lookalikes: see `DrawnSplit.lookalikes`.
-  func leaks(of split: TaskSplit, lookalikes: Int, after history: TaskHistory) -> [String] {
+  func leaks(of split: TaskSplit, lookalikes: Int, after history: TaskHistory) -> [Verdict.Leak] {
     if split.validation.isEmpty { return [] }
     let validation = Set(split.validation.map(\.digest))
     let studentSplits = history.studentSplits ?? []
-    var reasons: [String] = []
+    var leaks: [Verdict.Leak] = []
     if studentSplits.contains(where: { reusesSurvivors(of: $0, in: validation) }) {
-      reasons.append(
-        "the student comes from a run of which validation images were deleted, and is measured "
-          + "on the remaining ones. Start from the original student.")
+      leaks.append(.deletedValidationImages)
     }
     let selecting = studentSplits.filter { $0.hasSelectedImages == true }
     if selecting.contains(where: { !validation.isSubset(of: $0.validation.map(\.digest)) }) {
-      reasons.append(
-        "the student has been trained on the difficult images, and is measured on those that "
-          + "were left. Start from the original student.")
+      leaks.append(.selectedTrainingImages)
     }
-    if lookalikes > 0 {
-      reasons.append(
-        "\(lookalikes) validation images look like most others. If they are frames of a few "
-          + "sources, use --group-by folder; if they are independent, as forms are, "
-          + "--group-by none.")
-    }
-    if history.studentSplits == nil {
-      reasons.append(
-        "the student comes from a run that is not beside it, and may have been trained on "
-          + "validation images.")
-    }
-    return reasons.map { "The result may be optimistic: " + $0 }
+    if lookalikes > 0 { leaks.append(.lookalikes(images: lookalikes)) }
+    if history.studentSplits == nil { leaks.append(.unknownTrainingImages) }
+    return leaks
   }
 
   /// Whether a validation set has what is left of that of the student's own run. A new random order

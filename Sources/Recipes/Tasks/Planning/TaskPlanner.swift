@@ -102,7 +102,7 @@ final class TaskPlanner {
     skipped = try folder.reportUnusedFiles(
       excluded: parameters.predictsAllImages ? [] : drawn.excluded)
     reportLabelConflicts(of: drawn)
-    for leak in plan.leaks ?? [] { log.warning("\(leak)") }
+    for leak in plan.leaks ?? [] { log.warning("\(leak.sentence)") }
     if let warning = folder.listing.pagesWarning { log.warning("\(warning)") }
     try requireUsable(plan.split, needsValidation: request.validationSize != 0)
     report(plan.split)

@@ -1,5 +1,4 @@
 import ComdEvaluation
-import Foundation
 
 extension Verdict {
   /// A person's decisions where student and teacher disagree, on a random sample of images.
@@ -99,75 +98,25 @@ extension Verdict {
       }
       clearedClasses = classes.cleared(by: labeled)
     }
-
-    fileprivate var sentences: [String] {
-      let lead = Double(wins) - Double(losses) - Double(cannotTell ?? 0)
-      let figures = String(
-        format: " (student minus teacher: %+.1f points, from %+.1f to %+.1f).",
-        100 * lead / Double(max(1, images)), 100 * difference.lowerBound,
-        100 * difference.upperBound)
-      let finding =
-        better.map { "The \($0.rawValue) is the more accurate model" }
-        ?? "That does not show which model is more accurate"
-      let noun = decisions == 1 ? "disagreement" : "disagreements"
-      var all = [
-        "A person has decided \(decisions) \(noun) among \(images) random images: only the "
-          + "student was right on \(wins), and only the teacher on \(losses)."
-      ]
-      if let cannotTell {
-        all.append(
-          "The person could not tell on \(cannotTell) of them, which count against the student, "
-            + "except at the upper end of the interval.")
-      }
-      all.append(finding + figures)
-      if favorsStudent == true {
-        all.append(
-          "That may be optimistic: the review cannot draw the images that the student has selected "
-            + "or that have labels, which may be the difficult ones. To decide, train a student "
-            + "with a larger --validation-size, and review that.")
-      }
-      return all
-    }
   }
 
   /// Whether a review's interval is on one side of the loss that is good enough.
   public var restsOnReview: Bool {
     guard let review else { return false }
-    if review.difference.upperBound < -accuracyLossMax { return true }
-    return review.difference.lowerBound > -accuracyLossMax && review.favorsStudent != true
-  }
-
-  /// What the review shows; empty without one.
-  public var reviewSentences: [String] {
-    (review?.sentences ?? []) + WeakClass.sentences(about: weakClassesAfterReview)
+    if review.difference.upperBound < -measurements.accuracyLossMax { return true }
+    return review.difference.lowerBound > -measurements.accuracyLossMax
+      && review.favorsStudent != true
   }
 
   /// The weak classes that the review has found. If the outcome rests on the review, they include
   /// those of the validation set, which the review may not have reached, unless it has cleared
   /// them.
-  private var weakClassesAfterReview: [WeakClass] {
-    let found = (review?.weakClasses ?? []).filter { $0.isSignificant(target: agreementMin) }
+  var weakClassesAfterReview: [WeakClass] {
+    let found = (review?.weakClasses ?? []).filter {
+      $0.isSignificant(target: measurements.agreementMin)
+    }
     guard restsOnReview else { return found }
     let settled = Set(found.map(\.name) + (review?.clearedClasses ?? []))
-    return found + (weakClasses ?? []).filter { !settled.contains($0.name) }
-  }
-
-  /// Takes in a review, in place of any earlier one. If it decides, the outcome rests on it, and
-  /// not on agreement with the teacher.
-  public mutating func setReview(_ review: Review?) {
-    let before = outcomeBeforeReview ?? outcome
-    self.review = review
-    outcomeBeforeReview = review == nil ? nil : before
-    outcome = before
-    guard let review else { return }
-    let hasWeakClass = !weakClassesAfterReview.isEmpty
-    guard restsOnReview || hasWeakClass else { return }
-    if review.difference.lowerBound > -accuracyLossMax, !hasWeakClass {
-      // A student that follows the class names is not meant to agree with the teacher.
-      let hasLearned = beatsMajority || (followsNames && review.better == .student)
-      outcome = doubts.isEmpty && hasLearned ? .goodEnough : .unknown
-    } else if before != .needsFallback {
-      outcome = .notGoodEnough
-    }
+    return found + (measurements.weakClasses ?? []).filter { !settled.contains($0.name) }
   }
 }
