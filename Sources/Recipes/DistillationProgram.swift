@@ -6,6 +6,7 @@ import ComdDomain
 import ComdLocks
 package import ComdSettings
 import ComdStore
+import ComdTasks
 package import Logging
 
 /// What the coordinator of a run executes: it reads the inputs, runs the recipe, and saves the
@@ -40,7 +41,7 @@ package final class DistillationProgram: RunProgram {
     configText: String = "", resultsFrom earlier: String? = nil, log: Logger,
     fetchEncoder: @escaping FetchEncoder = { $0.folder ?? $0.model }
   ) throws {
-    let earlierLimits = try? TeacherLimits(of: run.store)
+    let earlierLimits = try? SpendingLimits(of: run.store)
     let preparation = try Preparation(
       settings, recipe: recipe ?? settings.recipe, in: run, log: log)
     try run.store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
@@ -124,7 +125,7 @@ package final class DistillationProgram: RunProgram {
 
   /// Says what a new limit means for a run that has made its plan. An incremental recipe needs
   /// no such remark, because it follows the new limit wherever it is.
-  private func logChange(from earlier: TeacherLimits) throws {
+  private func logChange(from earlier: SpendingLimits) throws {
     let settings = preparation.settings
     guard try store.hasFixedInputs(), !isIncremental else { return }
     let hasNewLimit = settings.teacherRequestLimit != earlier.maxRequests

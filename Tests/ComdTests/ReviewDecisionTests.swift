@@ -11,17 +11,17 @@ import Testing
 
 @Suite("The decisions and the draws of a review")
 struct ReviewDecisionTests {
-  private func image(_ name: String = "a.png") -> RunAnswers.Image {
-    var image = RunAnswers.Image(name: name, digest: Digest(words: (0, 0, 0, 0)))
+  private func image(_ name: String = "a.png") -> AnsweredImages.Image {
+    var image = AnsweredImages.Image(name: name, digest: Digest(words: (0, 0, 0, 0)))
     image.teacher = "yes"
     image.student = "no"
     return image
   }
 
   private func run(in folder: String, training: [String] = [], grouping: Grouping? = nil)
-    -> RunAnswers
+    -> AnsweredImages
   {
-    RunAnswers(
+    AnsweredImages(
       folder: folder, seed: 1, validation: [], evaluated: [], training: training.map { image($0) },
       grouping: grouping)
   }
@@ -91,7 +91,7 @@ struct ReviewDecisionTests {
     let first = try await candidates.choose(20).map(\.name)
     #expect(try await candidates.choose(20).map(\.name) == first && first.count == 20)
     var next = run(in: folder.path, training: ["0.png", first[0]])
-    func repeated(in run: RunAnswers) async throws -> Int {
+    func repeated(in run: AnsweredImages) async throws -> Int {
       let later = ReviewCandidates(run: run, drawn: [], reporter: Reporter { _ in })
       return try await later.choose(20).count { first.contains($0.name) }
     }

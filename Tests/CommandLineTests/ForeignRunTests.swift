@@ -76,9 +76,9 @@ struct ForeignRunTests {
       try? await review()
     }
     let store = try RunStore(folder: run)
-    let limits = try #require(try store.fact(TeacherLimits.fact))
+    let limits = try #require(try store.fact(SpendingLimits.fact))
     for variant in withEachNumberReplaced(limits, by: Self.extremes) {
-      try store.setFact(TeacherLimits.fact, variant)
+      try store.setFact(SpendingLimits.fact, variant)
       _ = try? ReviewSampling(Teacher("http://a/v1"), limit: nil, drawn: 0, store)
     }
   }

@@ -131,9 +131,9 @@ struct TeacherIdentityTests {
     #expect(try trial.text("a.run/report.html").contains("<td>\(allowed)</td>"))
 
     let store = try RunStore(folder: run)
-    var limits = try TeacherLimits(of: store)
+    var limits = try SpendingLimits(of: store)
     limits.maxRequests = allowed + 20
-    try store.setValue(TeacherLimits.fact, limits)
+    try store.setValue(SpendingLimits.fact, limits)
     #expect(try ReviewSampling(Teacher(moved.url), limit: nil, drawn: 0, store).images == 12)
     #expect(try ReviewSampling(Teacher(moved.url), limit: 100, drawn: 30, store).images == 70)
     store.close()
@@ -159,7 +159,7 @@ struct TeacherIdentityTests {
     let rows = names.prefix(60).map { "\($0),yes,1,teacher\n" }
     let table = try trial.folder.write("b.csv", "image,answer,confidence,source\n" + rows.joined())
     try await label(teacher, "--labels", table)
-    let answers = try #require(try RunAnswers.read(from: RunStore(reading: run)))
+    let answers = try #require(try AnsweredImages.read(from: RunStore(reading: run)))
     let labeled = answers.training.filter { names.prefix(60).contains($0.name) }
     #expect(labeled.count > 20 && labeled.allSatisfy { $0.teacher == nil && $0.label == nil })
 

@@ -63,7 +63,7 @@ def most_probable_subset(
     return [part["subset"][index] for index in sorted(chosen)], probability
 
 
-def calibrated(probability: float, slope: float, offset: float) -> float:
+def platt_scaled(probability: float, slope: float, offset: float) -> float:
     """Returns the probability that the teacher gives the same answer (Platt 1999)."""
     bounded = min(max(probability, CONFIDENCE_MARGIN), 1 - CONFIDENCE_MARGIN)
     logit = slope * math.log(bounded / (1 - bounded)) + offset

@@ -15,7 +15,7 @@ from comd._decoding import FULL_RANGE, PixelMapping, decoded
 from comd._errors import ComdError, ImageError
 from comd._evaluation import Comparison, compare_classes
 from comd._external_data import has_external_data
-from comd._heads import calibrated, four_digits, head_sizes, most_probable
+from comd._heads import four_digits, head_sizes, most_probable, platt_scaled
 from comd._images import ImageInput, name_of
 from comd._processors import processor_limit
 from comd._results import Prediction
@@ -93,8 +93,8 @@ class OnnxBackend:
         if not self.outputs or len(self.outputs) != len(self.head_sizes):
             raise ValueError("`labels` and `answer` have different heads")
         calibration = json.loads(metadata["calibration"], parse_int=float)
-        self.calibration = {name: calibration[name] for name in ("slope", "offset")}
-        if not all(map(math.isfinite, self.calibration.values())):
+        self.scaling = {name: calibration[name] for name in ("slope", "offset")}
+        if not all(map(math.isfinite, self.scaling.values())):
             raise ValueError("`calibration` is not finite")
         self.side = int(metadata["image_size"])
         if not 1 <= self.side <= SIDE_MAX:
@@ -175,7 +175,7 @@ class OnnxBackend:
             image=name,
             answer=answer,
             source="student",
-            confidence=four_digits(calibrated(probability, **self.calibration)),
+            confidence=four_digits(platt_scaled(probability, **self.scaling)),
             probabilities=by_choice,
         )
 

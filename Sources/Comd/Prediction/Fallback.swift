@@ -86,7 +86,7 @@ actor FallbackTeacher {
   private let options: Fallback
   private let connect: () throws -> TeacherConnection
   private var connection: TeacherConnection?
-  private let kept: TeacherAnswers
+  private let kept: FallbackLabelFile
   private let reporter: Reporter
   /// Nil unless the last request has failed.
   private var backoff: Backoff?
@@ -121,7 +121,7 @@ actor FallbackTeacher {
       throw ComdError.invalidInput("--teacher-answers: `.ledger` is for their ledger; use `.jsonl`")
     }
     let teacher = fallback.teacher
-    kept = try TeacherAnswers(fallback.answersFile, keepsImages: fallback.keepsImages, reporter)
+    kept = try FallbackLabelFile(fallback.answersFile, keepsImages: fallback.keepsImages, reporter)
     let budget = Budget(
       try Ledger(beside: fallback.answersFile), amount: teacher.budget, price: teacher.price,
       requestsMax: fallback.maxRequests)

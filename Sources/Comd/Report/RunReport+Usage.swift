@@ -4,6 +4,7 @@ import ComdDomain
 import Foundation
 import ComdSettings
 package import ComdStore
+import ComdTasks
 
 // `comd review` sends requests after the coordinator has written its last report.
 
@@ -29,7 +30,7 @@ extension RunReport {
     let teacher = ServerTokens(
       role: role, model: earlier?.model, requests: usage.requests,
       promptTokens: usage.promptTokens, replyTokens: usage.replyTokens,
-      cost: try TeacherLimits(of: store).price?.cost(of: usage))
+      cost: try SpendingLimits(of: store).price?.cost(of: usage))
     tokens = (tokens ?? []).filter { $0.role != role } + [teacher]
   }
 

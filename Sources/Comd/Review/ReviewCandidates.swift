@@ -15,9 +15,9 @@ struct ReviewCandidates: Sendable {
   /// Grouping takes quadratic time, so the known images are compared in parts of this size.
   private static let partSize = 5_000
 
-  let run: RunAnswers
+  let run: AnsweredImages
   /// The images that the review has drawn before.
-  let drawn: [RunAnswers.Image]
+  let drawn: [AnsweredImages.Image]
   let reporter: Reporter
   var pixelMapping = PixelMapping.standard
 

@@ -3,6 +3,7 @@ import ComdCoordinatorRuntime
 import ComdDomain
 import ComdSettings
 import ComdStore
+import ComdTasks
 
 /// How many further images a review may draw, and which teacher answers them within which budget.
 /// It gets what the run's limits leave, unless the user allows more.
@@ -25,7 +26,7 @@ struct ReviewSampling {
   ///   - drawn: the images of earlier reviews.
   init(_ teacher: Teacher, limit: Int?, drawn: Int, _ store: RunStore) throws {
     var teacher = teacher
-    var run = try TeacherLimits(of: store)
+    var run = try SpendingLimits(of: store)
     let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
     var images = max(0, (limit ?? Self.defaultImages) - drawn)
     let spare = max(Self.spareRequests, images / 25)
@@ -34,7 +35,7 @@ struct ReviewSampling {
     if teacher.isEndpoint {
       if teacher.price != nil, teacher.price != run.price {
         run.price = teacher.price
-        try store.setValue(TeacherLimits.fact, run)
+        try store.setValue(SpendingLimits.fact, run)
       }
       teacher.price = run.price
       if teacher.budget == nil, run.price != nil { teacher.budget = run.budget }

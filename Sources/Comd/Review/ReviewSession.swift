@@ -40,7 +40,7 @@ package actor ReviewSession {
 
   /// An image that was drawn, and the address of its request if the answer is valid and complete.
   private struct DrawnImage: Sendable {
-    var image: RunAnswers.Image
+    var image: AnsweredImages.Image
     var request: Digest?
   }
 
@@ -52,7 +52,7 @@ package actor ReviewSession {
 
   private let folder: String
   private let store: RunStore
-  private let answers: RunAnswers
+  private let answers: AnsweredImages
   private let task: ImageTask
   private let card: TaskCard
   private let reporter: Reporter
@@ -75,7 +75,7 @@ package actor ReviewSession {
         "\(folder) is not a finished run of `comd run --prompt` or `comd label`")
     }
     store = try RunStore(folder: folder)
-    guard let answers = try RunAnswers.read(from: store) else {
+    guard let answers = try AnsweredImages.read(from: store) else {
       throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")
     }
     state = try ReviewState(of: store, answers, task)
@@ -116,7 +116,7 @@ package actor ReviewSession {
 
   /// Disputes between the teacher and the class names come first: if the names win, this student is
   /// not worth a review.
-  private func open(amongSuspects: Bool = false) -> [RunAnswers.Image] {
+  private func open(amongSuspects: Bool = false) -> [AnsweredImages.Image] {
     let disagreements = state.open(of: answers, task, amongSuspects: amongSuspects)
     if amongSuspects { return disagreements }
     return state.review(report.verdict?.secondOpinion, of: answers, task).open + disagreements
@@ -136,7 +136,7 @@ package actor ReviewSession {
   package func answer(_ route: String, body: Data?) throws -> Data? {
     let amongSuspects = route.hasPrefix("suspects/")
     let name = route.trimmingPrefix("suspects/")
-    func find(_ id: some StringProtocol) -> RunAnswers.Image? {
+    func find(_ id: some StringProtocol) -> AnsweredImages.Image? {
       open(amongSuspects: amongSuspects).first { $0.digest.hex == id }
     }
     switch (name, body) {
@@ -322,7 +322,7 @@ package actor ReviewSession {
   )
     async throws -> DrawnImage
   {
-    var drawn = DrawnImage(image: RunAnswers.Image(name: input.name, digest: input.digest))
+    var drawn = DrawnImage(image: AnsweredImages.Image(name: input.name, digest: input.digest))
     do {
       let attempt = try await teacher.attempt(input)
       let answer = try attempt.validAnswer(about: input)
@@ -357,7 +357,7 @@ package actor ReviewSession {
       return try? await student.predict(image).get()
     }
     try Task.checkCancellation()
-    var suspects: [(image: RunAnswers.Image, confidence: Double)] = []
+    var suspects: [(image: AnsweredImages.Image, confidence: Double)] = []
     for (var image, prediction) in zip(images, predictions) {
       guard let prediction, !task.agree(prediction.answer, image.teacher ?? "") else { continue }
       image.student = prediction.answer

@@ -8,8 +8,8 @@ import ComdTasks
 // What a review's decisions show, and which images it still has to show.
 extension ReviewState {
   /// The random sample. A label that the run was given is a decision, too.
-  func sample(of run: RunAnswers, _ task: ImageTask)
-    -> [(image: RunAnswers.Image, answers: Verdict.Review.Image)]
+  func sample(of run: AnsweredImages, _ task: ImageTask)
+    -> [(image: AnsweredImages.Image, answers: Verdict.Review.Image)]
   {
     let decided = Dictionary(decisions.map { ($0.image.digest, $0.finding) }) { $1 }
     return (run.validation + drawn).compactMap { image in
@@ -25,7 +25,9 @@ extension ReviewState {
   }
 
   /// The disagreements that are not decided yet, in order.
-  func open(of run: RunAnswers, _ task: ImageTask, amongSuspects: Bool) -> [RunAnswers.Image] {
+  func open(of run: AnsweredImages, _ task: ImageTask, amongSuspects: Bool) -> [AnsweredImages
+    .Image]
+  {
     if amongSuspects {
       let decided = Set(decisions.map(\.image.digest))
       return (suspects ?? []).filter { !decided.contains($0.digest) }
@@ -37,8 +39,8 @@ extension ReviewState {
   }
 
   /// A run's second opinion with the decisions so far, and the disputes that it may still need.
-  func review(_ opinion: SecondOpinion?, of run: RunAnswers, _ task: ImageTask)
-    -> (opinion: SecondOpinion?, open: [RunAnswers.Image])
+  func review(_ opinion: SecondOpinion?, of run: AnsweredImages, _ task: ImageTask)
+    -> (opinion: SecondOpinion?, open: [AnsweredImages.Image])
   {
     guard var reviewed = opinion?.unreviewed, let heads = task.heads, !run.disputes.isEmpty else {
       return (opinion, [])
@@ -72,7 +74,7 @@ extension ReviewState {
   }
 }
 
-extension RunAnswers.Image {
+extension AnsweredImages.Image {
   /// Whether the page shows the teacher's answer first. It is the same after a reload.
   var showsTeacherFirst: Bool { digest.bytes[31].isMultiple(of: 2) }
 }

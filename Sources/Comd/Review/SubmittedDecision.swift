@@ -16,7 +16,8 @@ struct SubmittedDecision: Decodable {
 
   /// - Precondition: it `isComplete`.
   /// - Throws: `invalidInput` if the label is no answer to the task.
-  func decision(about image: RunAnswers.Image, _ task: ImageTask) throws -> ReviewState.Decision {
+  func decision(about image: AnsweredImages.Image, _ task: ImageTask) throws -> ReviewState.Decision
+  {
     var decision = ReviewState.Decision(about: image)
     if let label, !label.isEmpty, cannotTell != true {
       guard let own = task.canonical(label) else {

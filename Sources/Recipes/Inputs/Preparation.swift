@@ -10,6 +10,7 @@ package import Logging
 import ComdPromptEncoding
 package import ComdSettings
 package import ComdStore
+import ComdTasks
 
 /// The local models that will be prompted, each with its chat template.
 typealias PromptedModels = [(CheckedModel, ChatTemplate)]
@@ -43,7 +44,7 @@ package struct Preparation: Sendable {
     let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
     reader = RecordReader(fileDigests: run.fileDigests, folder: images, progress: progress)
     try pinInputs()
-    try store.setValue(TeacherLimits.fact, TeacherLimits(settings))
+    try store.setValue(SpendingLimits.fact, SpendingLimits(settings))
   }
 
   /// Opens a run without a coordinator, and pins its inputs. The caller closes `store`.

@@ -10,7 +10,7 @@ struct Augmentor {
   private let run: RunContext
   private let inputs: RunInputs
   private let plan: InstructionPlan
-  private let allowance: RequestAllowance
+  private let allowance: IterationAllowance
 
   private var method: Method { inputs.settings.method }
   private var prompts: PromptSet { inputs.preparation.prompts }

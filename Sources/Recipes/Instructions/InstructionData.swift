@@ -25,7 +25,7 @@ struct InstructionData {
     return (requests.augments && usesDifficulties) || method.judgesShortAnswers
   }
 
-  var allowance: RequestAllowance { RequestAllowance(inputs: inputs, plan: plan.requests) }
+  var allowance: IterationAllowance { IterationAllowance(inputs: inputs, plan: plan.requests) }
 
   /// Nil if the run has no validation questions.
   ///

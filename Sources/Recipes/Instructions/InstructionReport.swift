@@ -74,7 +74,7 @@ struct InstructionReport {
       $0 + ($1.pools?.tuning ?? 0)
     }
     let answers = try store.jobCount(of: .teacherAnswers, upToIndex: instructions)
-    let allowance = RequestAllowance(inputs: inputs, plan: plan.requests)
+    let allowance = IterationAllowance(inputs: inputs, plan: plan.requests)
     return try store.jobCount(of: .firstInstructions) + answers
       + allowance.judgeAndAugmentorRequests(before: iteration)
   }

@@ -13,7 +13,7 @@ struct Judge {
   private let run: RunContext
   private let inputs: RunInputs
   private let teacher: InstructionTeacher
-  private let allowance: RequestAllowance
+  private let allowance: IterationAllowance
 
   private var method: Method { inputs.settings.method }
 

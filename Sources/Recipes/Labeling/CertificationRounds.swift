@@ -21,7 +21,7 @@ final class CertificationRounds {
   private let task: TaskSettings
   private let targets: CertificateTargets
   private let predictions: any FolderPredictions
-  private let training: RunAnswers
+  private let training: AnsweredImages
   private let review: ReviewState
   private var history: CertificationHistory
   private var unanswered: UnansweredImages
@@ -39,7 +39,7 @@ final class CertificationRounds {
     _ predictions: any FolderPredictions
   ) throws {
     let store = run.store
-    guard let training = try RunAnswers.read(from: store) else {
+    guard let training = try AnsweredImages.read(from: store) else {
       throw StoreError.corrupt(path: store.ledger.path, reason: "its student's answers are missing")
     }
     self.run = run
@@ -63,10 +63,7 @@ final class CertificationRounds {
   /// The certification, at the point where the previous call has left it.
   func resumedCertification() throws -> FolderCertification {
     let answers = try knownAnswers()
-    let price = settings.endpoints[.teacher]?.price
-    let limits = SpendingLimits(
-      maxRequests: settings.teacherRequestLimit, budget: settings.budget, inputPrice: price?.input,
-      outputPrice: price?.output)
+    let limits = SpendingLimits(settings)
     return FolderCertification(
       predictions.folder, task: task.definition, answers: answers, history: history,
       targets: targets, limits: limits, requestsLeft: try requestsLeft(after: answers),
@@ -146,7 +143,7 @@ final class CertificationRounds {
   }
 
   /// - Throws: `Aborted` if the file is no longer the one that the student has predicted.
-  private func image(at index: Int) throws -> RunAnswers.Image {
+  private func image(at index: Int) throws -> AnsweredImages.Image {
     let name = try predictions.imageName(at: index)
     let path = settings.data.images + "/" + name
     guard let digest = try? inputs.preparation.fileDigests.digest(ofFile: path),
@@ -154,7 +151,7 @@ final class CertificationRounds {
     else {
       throw Aborted(description: "\(path) was changed or removed meanwhile; rerun the command")
     }
-    return RunAnswers.Image(name: name, digest: digest)
+    return AnsweredImages.Image(name: name, digest: digest)
   }
 
   private func request(about image: Digest, repetition: Int) throws -> GenerationRequest {

@@ -7,14 +7,14 @@ package import ComdTasks
 /// The fact has none of the teacher's answers. They are read from the run's ledger.
 package struct ReviewState: Codable, Sendable {
   package struct Decision: Codable, Sendable {
-    package var image: RunAnswers.Image
+    package var image: AnsweredImages.Image
     package var teacherIsRight = false
     package var studentIsRight = false
     /// The correct answer, if there is one and it is known.
     package var label: String?
     package var cannotTell = false
 
-    package init(about image: RunAnswers.Image) { self.image = image }
+    package init(about image: AnsweredImages.Image) { self.image = image }
 
     package var finding: Verdict.Review.Decision {
       if cannotTell { return .cannotTell }
@@ -25,13 +25,13 @@ package struct ReviewState: Codable, Sendable {
   static let fact = "review_state"
 
   /// Random images beyond the validation set, in the order in which they were drawn.
-  package var drawn: [RunAnswers.Image] = []
+  package var drawn: [AnsweredImages.Image] = []
   /// The addresses of the teacher's valid answers about the drawn images, by the image's digest in
   /// hexadecimal.
   package var requests: [String: Digest] = [:]
   /// The other images on which the models disagree, the student's most confident answer first. Nil
   /// until they are asked for.
-  package var suspects: [RunAnswers.Image]?
+  package var suspects: [AnsweredImages.Image]?
   /// In the order in which they were made.
   package var decisions: [Decision] = []
 
@@ -46,7 +46,7 @@ extension ReviewState {
   /// Reads a run's review; it is empty if the run has none.
   ///
   /// - Throws: `StoreError.corrupt` if the ledger lacks one of its answers.
-  package init(of store: RunStore, _ run: RunAnswers, _ task: ImageTask) throws {
+  package init(of store: RunStore, _ run: AnsweredImages, _ task: ImageTask) throws {
     self = try store.value(Self.fact) ?? ReviewState()
     var answers: [Digest: String] = [:]
     for image in run.all where image.teacher != nil { answers[image.digest] = image.teacher }
@@ -72,7 +72,7 @@ extension ReviewState {
 
   /// - Parameter answers: by the digest of their image.
   private mutating func setTeacherAnswers(_ answers: [Digest: String]) {
-    func answered(_ image: RunAnswers.Image) -> RunAnswers.Image {
+    func answered(_ image: AnsweredImages.Image) -> AnsweredImages.Image {
       var image = image
       image.teacher = answers[image.digest]
       return image

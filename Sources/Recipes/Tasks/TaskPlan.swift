@@ -12,8 +12,8 @@ struct TaskPlan: Codable, Sendable {
   var leaks: [Verdict.Leak]?
   /// See `DrawnSplit.findNeighbored()`.
   var neighbored: [Digest]?
-  /// See `RunAnswers.seenBefore`.
-  var seenBefore: [RunAnswers.Image]?
+  /// See `AnsweredImages.seenBefore`.
+  var seenBefore: [AnsweredImages.Image]?
   /// See `DrawnSplit.unusedLabels`. `comd label` still writes these labels.
   var unusedLabels: [TaskSplit.Item]?
   /// See `DrawnSplit.reusesSelectedImages`.

@@ -10,7 +10,7 @@ import ComdTasks
 /// verdict on them.
 struct TaskResults {
   let task: PlannedTask
-  let answers: TaskAnswers
+  let answers: TaskAnswerReader
   let student: StudentDescription
   /// The answers about the evaluated images, also those of the student before fine-tuning.
   let evaluated: [EvaluatedImage]
@@ -31,7 +31,7 @@ struct TaskResults {
   /// - Parameter savedIteration: the iteration whose student is saved.
   init(_ task: PlannedTask, kind: any StudentKind, savedIteration: Int) throws {
     self.task = task
-    answers = try TaskAnswers(
+    answers = try TaskAnswerReader(
       to: task.definition, plan: task.plan, in: task.store,
       validationIndex: task.inputs.validationIndex, savedIteration: savedIteration)
 

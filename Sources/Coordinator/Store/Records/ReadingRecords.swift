@@ -3,7 +3,7 @@ public import ComdDomain
 public import ComdTasks
 
 /// Both models' answers to one instruction, and the judge's scores.
-public struct JudgedAnswers: Hashable, Sendable {
+public struct JudgedInstruction: Hashable, Sendable {
   public var instruction: InstructionID
   public var question: String
   public var teacher: String
@@ -47,7 +47,7 @@ extension RunStore {
   }
 
   /// The answers judged in an iteration, with the scores in both orders.
-  public func judged(iteration: Int) throws(StoreError) -> [JudgedAnswers] {
+  public func judged(iteration: Int) throws(StoreError) -> [JudgedInstruction] {
     try read { db in
       // Joined here: SQLite has no index for it and would scan all answers for each instruction.
       let teacher = try db.teacherAnswers()
@@ -59,10 +59,10 @@ extension RunStore {
         FROM assessments a JOIN instructions i ON i.id = a.instruction
         WHERE a.iteration = ? AND a.last_text IS NULL ORDER BY a.instruction
         """, [iteration]
-      ) { fields -> JudgedAnswers? in
+      ) { fields -> JudgedInstruction? in
         let id = try fields.ordinal(0)
         guard let reference = teacher[id], let said = student[id] else { return nil }
-        return JudgedAnswers(
+        return JudgedInstruction(
           instruction: InstructionID(id), question: try fields.text(1), teacher: reference,
           student: said,
           teacherFirst: ScorePair(teacher: try fields.real(2), student: try fields.real(3)),

@@ -22,7 +22,7 @@ public struct CertificationHistory: Codable, Equatable, Sendable {
   /// How many calls have asked again about images whose replies the user had deleted.
   var repetitions: UInt32 = 0
   /// What was left of the user's limits; nil if there were none.
-  var allowance: RequestAllowance?
+  var allowance: CertificationAllowance?
 
   public init() {}
 

@@ -43,7 +43,7 @@ public struct FolderCertification: Sendable {
   private(set) var certifiers: [Certifier] = []
   private var samplesDrawn: UInt32
   private var repetitions: UInt32
-  private var allowance: RequestAllowance?
+  private var allowance: CertificationAllowance?
   /// Whether the ledger has refused a request of this call, which it may do before the allowance
   /// is used up.
   private var isRefusedByBudget = false
@@ -68,7 +68,7 @@ public struct FolderCertification: Sendable {
       stored.subtractNewReplies(answers)
       allowance = stored
     } else {
-      allowance = requestsLeft.map { RequestAllowance($0, for: limits, answers) }
+      allowance = requestsLeft.map { CertificationAllowance($0, for: limits, answers) }
     }
 
     certifiers = FolderBatch.divide(folder, continuing: history).map { batch in

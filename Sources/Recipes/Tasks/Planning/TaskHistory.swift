@@ -27,11 +27,11 @@ struct TaskHistory {
   /// no longer first in the random order.
   let previewed: Set<String>
 
-  private let answers: StoredAnswers
+  private let answers: TeacherAnswerLookup
   private let progress: PreparationProgress
 
   init(_ task: TaskSettings, _ preparation: Preparation) throws {
-    let answers = try StoredAnswers(task, preparation)
+    let answers = try TeacherAnswerLookup(task, preparation)
     self.answers = answers
     progress = preparation.progress
     hasImportedResults = try preparation.store.value(Fact.hasImportedResults) == true
@@ -49,10 +49,10 @@ struct TaskHistory {
   /// A digest that changes with the teacher and the prompt.
   var teacherAndPrompt: Digest { answers.fingerprint }
 
-  /// See `RunAnswers.seenBefore`.
-  var seenBefore: [RunAnswers.Image] {
+  /// See `AnsweredImages.seenBefore`.
+  var seenBefore: [AnsweredImages.Image] {
     let trained = (studentSplits ?? []).flatMap(\.training)
-    return trained.map { RunAnswers.Image(name: $0.name, digest: $0.digest) }
+    return trained.map { AnsweredImages.Image(name: $0.name, digest: $0.digest) }
   }
 
   /// Whether the teacher's answer about an image is there without a request.
@@ -91,7 +91,7 @@ private func splitsOfStudent(in settings: RunSettings) throws -> [TaskSplit]? {
 }
 
 /// The ledger's answers of this run's teacher to this run's prompt.
-private struct StoredAnswers {
+private struct TeacherAnswerLookup {
   private let teacher: Digest
   private let prompt: TaskPrompt
   private let ledger: Ledger

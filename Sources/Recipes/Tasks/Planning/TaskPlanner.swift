@@ -65,7 +65,7 @@ final class TaskPlanner {
   // MARK: - A new plan
 
   /// The shares of the limit on the teacher's requests.
-  private struct Allowance {
+  private struct DividedLimit {
     /// The generated images that measure a model's bias among the choices.
     var priorImages: [Digest]
     var priorRequests: Int
@@ -80,22 +80,22 @@ final class TaskPlanner {
     let maySample = !history.hasImportedResults && task.labels.isEmpty
     let folder = try ListedFolder(
       imageFolder, task, preparation, sampleSize: maySample ? parameters.sampledNames : nil)
-    let allowance = try divideLimit(after: history)
-    let request = try splitRequest(for: folder, limit: allowance.imageRequests, after: history)
+    let divided = try divideLimit(after: history)
+    let request = try splitRequest(for: folder, limit: divided.imageRequests, after: history)
 
     // Draw it.
     preparation.progress.begin("reading images", unit: "images")
     defer { preparation.progress.end() }
     let drawn = try drawSplit(request, read: folder.readContents)
-    let plan = plan(from: drawn, of: folder, allowance, after: history)
+    let plan = plan(from: drawn, of: folder, divided, after: history)
 
     // Tell the user what it means, and refuse a plan that cannot work.
     if history.hasImportedResults { try reportImportedAnswers(of: request, in: drawn) }
-    if allowance.priorRequests > 0 {
+    if divided.priorRequests > 0 {
       let condition = settings.endpoints[.teacher] == nil ? "" : "if the teacher returns logprobs, "
       log.notice(
         """
-        \(condition)\(allowance.priorRequests) extra requests will measure the teacher's bias \
+        \(condition)\(divided.priorRequests) extra requests will measure the teacher's bias \
         toward some choices
         """)
     }
@@ -110,7 +110,7 @@ final class TaskPlanner {
   }
 
   /// Stores the prior images, and takes their requests and those of wasted previews off the limit.
-  private func divideLimit(after history: TaskHistory) throws -> Allowance {
+  private func divideLimit(after history: TaskHistory) throws -> DividedLimit {
     let calibrates = task.calibrates && task.definition.choices != nil && !settings.hasHumanTeacher
     let priorCount = calibrates ? priorImageCount : 0
     let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
@@ -121,7 +121,7 @@ final class TaskPlanner {
     if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
 
     let left = task.maxTeacherRequests - settings.spareTeacherRequests - priorShare - wasted
-    return Allowance(
+    return DividedLimit(
       priorImages: priorImages, priorRequests: priorRequests, imageRequests: max(0, left))
   }
 
@@ -150,16 +150,16 @@ final class TaskPlanner {
   /// Adds what the draw does not know: the prior images, the images whose names were not kept, and
   /// what the student has seen before.
   private func plan(
-    from drawn: DrawnSplit, of folder: ListedFolder, _ allowance: Allowance,
+    from drawn: DrawnSplit, of folder: ListedFolder, _ divided: DividedLimit,
     after history: TaskHistory
   ) -> TaskPlan {
     var split = drawn.split
-    split.requests += allowance.priorRequests
+    split.requests += divided.priorRequests
     split.images += folder.omittedImages
     split.unused += folder.omittedImages
 
     return TaskPlan(
-      split: split, priorImages: allowance.priorImages, appearance: drawn.appearance,
+      split: split, priorImages: divided.priorImages, appearance: drawn.appearance,
       leaks: leaks(of: split, lookalikes: drawn.lookalikes, after: history),
       neighbored: task.grouping == .auto ? drawn.findNeighbored() : nil,
       seenBefore: history.seenBefore, unusedLabels: drawn.unusedLabels,

@@ -5,7 +5,7 @@ import ComdTasks
 
 /// Reads the models' answers to a task from the run's ledger, which is the only place that has
 /// them.
-struct TaskAnswers {
+struct TaskAnswerReader {
   let plan: TaskPlan
   let validation: TaskValidation
   /// The iteration whose student is saved.

@@ -3,16 +3,11 @@ import ComdDomain
 import Foundation
 package import ComdSettings
 package import ComdStore
+package import ComdTasks
 
-/// What a run's teacher costs and may be sent, for the commands that open a run without its
-/// settings. Each start of the run stores them, since they may change between starts.
-package struct TeacherLimits: Codable, Sendable {
+// Each start of a run stores its limits, for the commands that open it without its settings.
+extension SpendingLimits {
   package static let fact = "teacher_limits"
-
-  package var maxRequests: Int?
-  package var budget: Double?
-  private var inputPrice: Double?
-  private var outputPrice: Double?
 
   package var price: TokenPrice? {
     get {
@@ -26,8 +21,7 @@ package struct TeacherLimits: Codable, Sendable {
   }
 
   init(_ settings: RunSettings?) {
-    maxRequests = settings?.teacherRequestLimit
-    budget = settings?.budget
+    self.init(maxRequests: settings?.teacherRequestLimit, budget: settings?.budget)
     price = settings?.endpoints[.teacher]?.price
   }
 
@@ -35,7 +29,7 @@ package struct TeacherLimits: Codable, Sendable {
   ///
   /// - Throws: `StoreError.corrupt` for a number that no settings allow.
   package init(of store: RunStore) throws {
-    guard let stored: TeacherLimits = try store.value(Self.fact) else {
+    guard let stored: SpendingLimits = try store.value(Self.fact) else {
       self.init(nil)
       return
     }

@@ -7,7 +7,7 @@ package import ComdStore
 package import ComdTasks
 
 /// The answers of a task's run that has saved its student, by image.
-package struct RunAnswers: Sendable {
+package struct AnsweredImages: Sendable {
   package struct Image: Codable, Sendable {
     /// Relative to `folder`, or absolute.
     package var name: String
@@ -53,11 +53,11 @@ package struct RunAnswers: Sendable {
   package var all: [Image] { validation + evaluated + training }
 
   /// Nil unless the run has a task, and has saved its student.
-  package static func read(from store: RunStore) throws -> RunAnswers? {
+  package static func read(from store: RunStore) throws -> AnsweredImages? {
     guard let source: Source = try store.value(Source.fact) else { return nil }
     let plan = try store.requiredTaskPlan()
     let split = try store.split(of: plan)
-    let stored = try TaskAnswers(
+    let stored = try TaskAnswerReader(
       to: source.task, plan: plan, in: store, validationIndex: source.validationIndex,
       savedIteration: source.saved)
 
@@ -71,7 +71,7 @@ package struct RunAnswers: Sendable {
       if corrected.contains(item.digest) { image.isCorrected = true }
       return image
     }
-    var answers = RunAnswers(
+    var answers = AnsweredImages(
       folder: source.folder, seed: source.seed, validation: [], evaluated: [], training: training)
     answers.grouping = source.grouping
     answers.teacherPrior = stored.teacherPrior.prior
@@ -118,7 +118,7 @@ package struct RunAnswers: Sendable {
   }
 }
 
-extension RunAnswers.Image {
+extension AnsweredImages.Image {
   fileprivate init(_ item: TaskSplit.Item, teacher: String?, wasAsked: Bool) {
     self.init(name: item.name, digest: item.digest)
     self.teacher = teacher
@@ -128,14 +128,14 @@ extension RunAnswers.Image {
 }
 
 extension TaskResults {
-  /// Lets `RunAnswers.read` find the answers of this run, which has finished.
+  /// Lets `AnsweredImages.read` find the answers of this run, which has finished.
   func publishAnswers() throws {
-    let source = RunAnswers.Source(
+    let source = AnsweredImages.Source(
       task: definition, folder: settings.data.images, seed: settings.method.seed,
       grouping: task.options.grouping, validationIndex: task.inputs.validationIndex,
       saved: answers.savedIteration
     )
-    try store.setValue(RunAnswers.Source.fact, source)
+    try store.setValue(AnsweredImages.Source.fact, source)
   }
 }
 

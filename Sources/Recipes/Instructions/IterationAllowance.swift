@@ -8,7 +8,7 @@ import ComdStore
 /// The remaining iterations share equally what has not been used. A request counts even if its
 /// result was in the ledger, and only finished phases count, so that a resumed run or one with
 /// `--results-from` decides the same. Each allowance is nil if the run has no limit.
-struct RequestAllowance {
+struct IterationAllowance {
   let inputs: RunInputs
   let plan: RequestPlan?
 

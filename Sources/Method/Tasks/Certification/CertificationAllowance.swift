@@ -1,29 +1,9 @@
-/// The limits that the user has set for all commands on a run.
-public struct SpendingLimits: Codable, Equatable, Sendable {
-  var maxRequests: Int?
-  var budget: Double?
-  var inputPrice: Double?
-  var outputPrice: Double?
-
-  /// - Parameters:
-  ///   - budget: in the currency of the prices.
-  ///   - inputPrice: the teacher's price per million tokens, as is `outputPrice`.
-  public init(
-    maxRequests: Int?, budget: Double? = nil, inputPrice: Double? = nil, outputPrice: Double? = nil
-  ) {
-    self.maxRequests = maxRequests
-    self.budget = budget
-    self.inputPrice = inputPrice
-    self.outputPrice = outputPrice
-  }
-}
-
 /// How many more images the teacher may be asked about.
 ///
 /// What an endpoint's limits leave is an estimate that changes with every request, and it decides
 /// which images are chosen and drawn. It is therefore made once, stored, and counted down until the
 /// user changes a limit. The ledger enforces the limits themselves, whatever the allowance says.
-struct RequestAllowance: Codable, Equatable, Sendable {
+struct CertificationAllowance: Codable, Equatable, Sendable {
   /// The limits from which it was estimated.
   let limits: SpendingLimits
   private var requests: UInt32

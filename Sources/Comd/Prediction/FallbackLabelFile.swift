@@ -7,7 +7,7 @@ import ComdJSON
 
 /// A file of labels to which the answers of a fallback are appended. Labels may name only images
 /// below their own folder, so any other image is copied there.
-final class TeacherAnswers {
+final class FallbackLabelFile {
   /// Clients of `comd serve` must not fill the disk.
   private static let imageBytesMax = 4 << 30
 
