@@ -73,6 +73,8 @@ package struct Reporter: Sendable {
     return reporter
   }
 
+  func show(_ step: PreparationStep) { send(.progress(ProgressUpdate(step))) }
+
   /// Begins a phase.
   package func progress(_ phase: String, unit: String, total: Int?) -> ProgressMeter {
     ProgressMeter(

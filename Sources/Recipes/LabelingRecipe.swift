@@ -89,6 +89,15 @@ package struct LabelingRecipe: Recipe {
     try await labelFolder(run, inputs, self)
   }
 
+  /// Only the first student tells how many requests it can save, so a preview counts all images.
+  package func plan(_ inputs: PlanInputs) throws -> RecipePlan? {
+    guard var plan = try training.plan(inputs) else { return nil }
+    plan.requests = [.teacher: plan.pool.records]
+    plan.requestsLead = "Asking the teacher about every image would need"
+    plan.remark = "Labeling usually takes far fewer requests, and soon estimates how many."
+    return plan
+  }
+
   package func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {
     try training.complete(&report, inputs)
   }

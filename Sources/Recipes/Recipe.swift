@@ -20,6 +20,11 @@ package protocol Recipe: Sendable {
   /// The parameters of `planTask` and of the students, if the recipe uses those.
   func taskParameters(for settings: RunSettings) -> TaskParameters
 
+  /// Reads the training data and plans the run for a preview, without sending a request.
+  ///
+  /// - Returns: nil if the recipe has no plan to show. Its models and benchmarks are still checked.
+  func plan(_ inputs: PlanInputs) throws -> RecipePlan?
+
   /// Files that must not change once the run has started, besides those that every run has.
   var pinnedFiles: [InputFiles] { get }
 
@@ -41,6 +46,8 @@ extension Recipe {
   package func taskParameters(for settings: RunSettings) -> TaskParameters {
     TaskParameters(settings)
   }
+
+  package func plan(_ inputs: PlanInputs) throws -> RecipePlan? { nil }
 
   package var pinnedFiles: [InputFiles] { [] }
 

@@ -122,21 +122,6 @@ public struct RunSettings: Hashable, Sendable {
     }
   }
 
-  /// The settings of a short trial on these instructions: one iteration without evaluation.
-  public func trial(on data: DataSettings) -> RunSettings {
-    var trial = self
-    trial.data = data
-    trial.evaluate = []
-    trial.data.validationSize = 0
-    trial.method.iterations = 1
-    trial.task = nil
-    trial.studentResolution = .original
-    trial.minSteps = MinSteps()
-    trial.method.maxTeacherRequests = nil
-    trial.method.checksJudge = false
-    return trial
-  }
-
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining }
 

@@ -137,7 +137,7 @@ final class FirstInstructionsTests: Sendable {
     let (config, folder) = (trial.cluster.config, trial.run)
     let check = await
       (try trial.start(
-        "data", "check", "--config", config, "--dir", folder, "--trial", "0")).end()
+        "data", "check", "--config", config, "--dir", folder)).end()
     #expect(check.status == 0 && check.output.contains("will generate 16 instructions"))
     #expect(check.output.contains(/teacher .* 32\s/), "\(check.output)")
   }

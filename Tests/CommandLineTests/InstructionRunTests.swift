@@ -57,7 +57,8 @@ final class InstructionRunTests {
     let options = try writeInstructions()
     let preview = try await run(options + ["--preview"]).output
     #expect(preview.ranges(of: "a red line").count == 24 && server.questions.count == 24)
-    #expect(preview.contains("What is <b>?") && preview.contains("up to 2000 requests"))
+    #expect(preview.contains("What is <b>?") && preview.contains("memory per worker"))
+    #expect(preview.contains(/up to \d+ requests, which take about/))
     let page = try trial.text("run/preview.html")
     #expect(page.contains("What is &lt;b&gt;?") && page.contains("data:image/"))
 

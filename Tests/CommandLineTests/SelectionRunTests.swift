@@ -83,7 +83,7 @@ struct SelectionRunTests {
     let items = (1...30).map { #"{"id": "\#($0)", "question": "is it \#($0) ?", "answer": "no"}"# }
     _ = try trial.folder.write("test.jsonl", items.joined(separator: "\n"))
     let options = ["--config", config, "--dir", trial.folder.path("run")]
-    let (forecast, _) = try await trial.comd(more: ["data", "check", "--trial", "0"] + options)
+    let (forecast, _) = try await trial.comd(more: ["data", "check"] + options)
     #expect(forecast.contains(/teacher .* 110\s/) && forecast.contains(/augmentor .* 40\s/))
     let (_, log) = try await trial.comd(more: ["run"] + options)
     #expect(log.contains("`selection: margin` has no effect"))

@@ -67,13 +67,13 @@ struct StatusPageTests {
       StatusReport.Training.self, from: Data(training.utf8))
     (status.phase, status.etaSeconds) = ("tuning 1", 130)
     status.stage = Stage("Fine-tuning")
-    #expect(status.phaseTimeLeft == .atLeast(10))
+    #expect(status.phaseRest == .atLeast(10))
     #expect(status.progressText.hasPrefix("Fine-tuning, epoch 1  "))
     #expect(status.progressText.hasSuffix("30/40 steps  (10s left in this stage)"))
     let early = [0, 30].map { bars.update(status, at: start + .seconds($0)).ended }
     status.training?.steps = 41
     let ended = bars.update(status, at: start + .seconds(65)).ended
-    #expect(status.phaseTimeLeft == .measured(130))
+    #expect(status.phaseRest == .measured(130))
     #expect(early == [nil, nil] && ended?.hasSuffix("100%  40 steps in 1m05s") == true)
     #expect(status.progressText.contains("epoch 2") && status.progressText.contains(" 1/40 "))
     status.training?.steps = 20

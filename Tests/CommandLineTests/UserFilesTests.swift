@@ -17,7 +17,7 @@ struct UserFilesTests {
     try Data(text.replacing("path: student", with: "path: ~/student").utf8)
       .write(to: URL(filePath: cluster.folder + "/home.yaml"))
     let process = try ComdProcess(
-      ["data", "check", "--config=~/home.yaml", "--trial", "0"], in: cluster.folder,
+      ["data", "check", "--config=~/home.yaml"], in: cluster.folder,
       variables: ["HOME": cluster.folder])
     let said = await process.said()
     #expect(await process.end().status == 0, "\(said)")

@@ -390,7 +390,7 @@ struct CandidateTests {
 
 @Suite("Judge and augmentor")
 struct RequestEconomyTests {
-  /// The judge's trial takes 48 requests, and each assessment of a sample 40.
+  /// The judge's trial takes 48 requests, and the last iteration's sample 40.
   private func run(
     _ method: String = "", iterations: Int = 2,
     reply: @escaping @Sendable (Job) -> String? = \.distinctText
@@ -399,10 +399,10 @@ struct RequestEconomyTests {
       instructions: 70, method: "iterations: \(iterations), \(method)", reply: reply)
   }
 
-  @Test("judge only a sample in every iteration, unless the paper's rule is asked for")
+  @Test("judge a small pool whole to find its failures, but only a sample in the last iteration")
   func sample() async throws {
     let (all, outcome) = try await run(iterations: 3)
-    #expect(all.count(of: .judge) == 48 + 40 + 40 + 42)
+    #expect(all.count(of: .judge) == 48 + 140 + 280 + 42)
     #expect(outcome.cachePool.count == 210 && all.events.warnings.isEmpty)
     #expect(try await run("min_new_instructions: 69").run.count(of: .judge) == 48 + 140 + 40)
   }
@@ -426,7 +426,7 @@ struct RequestEconomyTests {
     }
     let (run, _) = try await run("scores: written") { isFreeText($0) ? "A dog." : $0.distinctText }
     #expect(run.events.jobs.count(where: isFreeText) == 8)
-    #expect(run.count(of: .judge) == 8 + 48 + 80 && run.hasWarned("scores: expected"))
+    #expect(run.count(of: .judge) == 8 + 48 + 140 + 40 && run.hasWarned("scores: expected"))
   }
 
   @Test("stop after the pilot if the augmentor writes no instructions")
@@ -438,7 +438,9 @@ struct RequestEconomyTests {
 
   @Test("share an iteration's requests with the teacher")
   func limit() async throws {
-    let (run, _) = try await run("scores: agreement, max_teacher_requests: 100")
+    let (run, _) = try await run("scores: agreement, max_teacher_requests: 100") {
+      $0.role == .augmentor ? $0.distinctText : "an answer"
+    }
     #expect(run.count(of: .augmentor) == 15 && run.count(of: .teacher) == 70 + 15)
   }
 

@@ -84,7 +84,7 @@ def preview(
     dir: StrPath = "runs/first",
     **options: Unpack[RunOptions],
 ) -> dict[str, Any]:
-    """Returns the teacher's answers for 20 images and a forecast. Takes the arguments of `run`."""
+    """Checks the inputs, and returns a few answers and a forecast. Takes the arguments of `run`."""
     require_known(options, RunOptions)
     folder = Path(dir).expanduser()
     task = task_flags(prompt, choices, schema, folder)

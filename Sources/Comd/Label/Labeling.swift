@@ -52,7 +52,7 @@ package struct Labeling: Sendable {
   }
 
   /// See `Run.preview`.
-  package func preview() async throws -> (findings: any Encodable & Sendable, text: String) {
+  package func preview() async throws -> PreviewFindings {
     try await configuredRun(for: LabeledFolder(self, predictingOn: .thisProcess, threads: 1))
       .preview()
   }

@@ -134,7 +134,7 @@ struct InputChoice: Sendable {
 
 extension InputChoice {
   /// The answered instructions about a single image.
-  func examples(from answered: [InstructionPreview.Example]) -> Examples {
+  func examples(from answered: [InstructionSample.Example]) -> Examples {
     let examples = answered.compactMap { example -> Example? in
       guard example.images.count == 1, let size = Self.size(of: example.images[0]),
         let prompt = example.instruction?.messages, let answer = example.answer
@@ -145,15 +145,15 @@ extension InputChoice {
   }
 
   /// Images that cannot be read, or that get no answer, are skipped.
-  func examples(of task: TaskSettings, from preview: TaskPreview) async throws -> Examples {
-    let training = preview.split.training
+  func examples(of task: TaskSettings, from sample: ImageSample) async throws -> Examples {
+    let training = sample.split.training
     let first = Array(training.indices.prefix(InputTrial.images))
-    let withMargins = try indicesWithMargins(in: preview)
+    let withMargins = try indicesWithMargins(in: sample)
     let indices = Set(first + withMargins).sorted()
-    let answers = try await answers(about: indices.map { training[$0] }, from: preview)
+    let answers = try await answers(about: indices.map { training[$0] }, from: sample)
     var examples: [Int: Example] = [:]
     for (index, answer) in zip(indices, answers) {
-      let image = preview.image(training[index])
+      let image = sample.image(training[index])
       guard let answer, let size = Self.size(of: image) else { continue }
       let question = Message.user(task.definition.prompt, images: [image.digest])
       examples[index] = Example(image: image, prompt: [question], answer: answer, size: size)
@@ -164,12 +164,12 @@ extension InputChoice {
   }
 
   /// The indices of the first training images that trimming changes; none if those are rare.
-  private func indicesWithMargins(in preview: TaskPreview) throws -> [Int] {
+  private func indicesWithMargins(in sample: ImageSample) throws -> [Int] {
     var indices: [Int] = []
-    for (index, item) in preview.split.training.prefix(Self.searchedImagesMax).enumerated() {
+    for (index, item) in sample.split.training.prefix(Self.searchedImagesMax).enumerated() {
       if indices.count == InputTrial.images { break }
       try Task.checkCancellation()
-      let file = preview.image(item)
+      let file = sample.image(item)
       let image = try? Image.decode(
         file.read(), name: file.name, mapping: pixelMapping, downTo: 512
       ).image
@@ -179,17 +179,17 @@ extension InputChoice {
   }
 
   /// For each image, its label or else the teacher's answer; nil if it has neither.
-  private func answers(about items: [TaskSplit.Item], from preview: TaskPreview) async throws
+  private func answers(about items: [TaskSplit.Item], from sample: ImageSample) async throws
     -> [String?]
   {
     let labels = items.map(\.label?.text)
     guard canAskTeacher, labels.contains(nil) else { return labels }
     do {
-      return try await preview.asking(settings, reporter) { teacher in
+      return try await sample.asking(settings, reporter) { teacher in
         try await reporter.map(items, "asking the teacher", unit: "images") { item -> String? in
           if let label = item.label { return label.text }
           do {
-            return try await teacher.answer(preview.image(item)).answer.text
+            return try await teacher.answer(sample.image(item)).answer.text
           } catch ComdError.unanswered {
             return nil
           }

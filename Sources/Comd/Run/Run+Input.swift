@@ -14,43 +14,41 @@ extension Run {
     guard try measuresInput, let choice = try InputChoice(settings, reporter),
       try choice.hasAlternatives
     else { return self }
-    if let task = settings.task { return try await choosingInput(for: task, choice) }
-    return try await choosingInputForInstructions(choice)
-  }
-
-  private func choosingInput(for task: TaskSettings, _ choice: InputChoice) async throws -> Run {
-    let preview = try TaskPreview(
-      settings, recipe: recipe, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
-      log: reporter.serviceLog("coordinator"))
-    let examples: InputChoice.Examples
-    do {
-      defer { preview.close() }
-      examples = try await choice.examples(of: task, from: preview)
-    }
+    guard let examples = try await examples(for: choice) else { return self }
     return try applying(choice.trial(on: examples), of: choice)
   }
 
-  /// Only the side is chosen. Trimming and padding would change the positions and sizes that
-  /// instructions may ask about.
-  private func choosingInputForInstructions(_ choice: InputChoice) async throws -> Run {
-    let preview = try InstructionPreview(
-      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
+  /// Nil if the run has no images.
+  private func examples(for choice: InputChoice) async throws -> InputChoice.Examples? {
+    let dryRun = try DryRun(
+      settings, recipe: recipe, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
       log: reporter.serviceLog("coordinator"))
-    var answered: [InstructionPreview.Example] = []
-    do {
-      defer { preview.close() }
-      if preview.items.allSatisfy(\.images.isEmpty) { return self }
-      if choice.canAskTeacher { answered = try await preview.examples(settings, reporter).value }
-    } catch let shortage as MemoryShortage {
-      reporter.warning("the teacher cannot be loaded here: \(shortage)")
+    defer { dryRun.close() }
+    let outcome = try dryRun.read()
+    try outcome.requireNoProblem()
+    guard let plan = outcome.plan else { return nil }
+    switch try dryRun.sample(of: plan) {
+    case .images(let sample):
+      guard let task = settings.task else { preconditionFailure("only a task samples images") }
+      return try await choice.examples(of: task, from: sample)
+    case .instructions(let sample):
+      // Only the side is chosen. Trimming and padding would change the positions and sizes that
+      // instructions may ask about.
+      if sample.items.allSatisfy(\.images.isEmpty) { return nil }
+      var answered: [InstructionSample.Example] = []
+      do {
+        if choice.canAskTeacher { answered = try await sample.examples(settings, reporter).value }
+      } catch let shortage as MemoryShortage {
+        reporter.warning("the teacher cannot be loaded here: \(shortage)")
+      }
+      return choice.examples(from: answered)
     }
-    return try applying(choice.trial(on: choice.examples(from: answered)), of: choice)
   }
 
   private func applying(_ trial: InputTrial, of choice: InputChoice) throws -> Run {
     let resolution = trial.chosen?.resolution ?? choice.unmeasuredResolution
     var run = self
-    // The preview has imported the earlier run's results.
+    // The dry run has imported the earlier run's results.
     run.resultsFrom = nil
     run.settings.studentResolution = resolution
     let store = try RunStore(folder: folder)

@@ -55,8 +55,7 @@ public struct Run: Sendable {
   var recipe: any Recipe { makeRecipe(settings) }
   /// Nil unless a person is the teacher. Whoever starts the run has to serve their page.
   package private(set) var humanTeacher: HumanTeacher?
-  /// Nil for a trial run, whose settings exist only in memory.
-  private let configFile: ConfigFile?
+  private let configFile: ConfigFile
 
   /// Saves the options as `cluster.yaml` in the folder, and downloads the models.
   ///
@@ -120,16 +119,6 @@ public struct Run: Sendable {
     if settings.hasHumanTeacher, let task = settings.task {
       humanTeacher = HumanTeacher(task.definition, pixelMapping: task.pixelMapping)
     }
-  }
-
-  /// A trial run. The models of `settings` must already be resolved by `withModels`.
-  package init(trying settings: RunSettings, folder: String, _ reporter: Reporter) throws {
-    self.settings = settings
-    self.folder = folder
-    self.reporter = reporter
-    resultsFrom = nil
-    configFile = nil
-    try RunStore(folder: folder).close()
   }
 
   /// Runs to the end, with the coordinator and the workers in this process. Workers on this machine
@@ -219,7 +208,6 @@ public struct Run: Sendable {
   package func coordinate(keys: String?, onListening: @escaping @Sendable () -> Void) async throws
     -> Result
   {
-    guard let configFile else { preconditionFailure("a trial run has only local workers") }
     let keys = keys ?? keysFolder(beside: configFile.path)
     return try await unlessTainted(clusterKeys: keys) {
       let service = try await choosingInput().coordinator(keys: keys, allowsOtherPorts: false)
@@ -241,7 +229,7 @@ public struct Run: Sendable {
     ) { opened in
       try humanTeacher?.keepAnswers(in: opened.store)
       return try DistillationProgram(
-        settings, recipe: recipe, in: opened, configText: configFile?.text ?? "",
+        settings, recipe: recipe, in: opened, configText: configFile.text,
         resultsFrom: resultsFrom, log: log
       ) { encoder in
         try encoder.download(reporter)

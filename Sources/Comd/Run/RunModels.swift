@@ -10,7 +10,7 @@ import ComdTransformer
 
 extension RunSettings {
   /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
-  /// templates filled in. Logs the run's estimated cost before downloading weights.
+  /// templates filled in. Logs the memory that the run needs before downloading weights.
   ///
   /// - Parameters:
   ///   - runFolder: a run keeps the Hub commits and the precisions that it started with.
@@ -72,7 +72,7 @@ extension RunSettings {
       for role in ModelRole.allCases where !isExternal(role) { try sources[role]?.checkSupport() }
       reporter.info("\(short(Double(downloads.missingBytes) / 1e9)) GB will be downloaded")
       if engine == nil, task == nil {
-        for line in try RunForecast(self).sentences() { reporter.info(line) }
+        for line in try adviceBeforeDownload() { reporter.info(line) }
       }
     }
     try downloads.fetchWeights()

@@ -2,6 +2,8 @@ import ComdBlobStore
 import ComdDistillation
 import ComdDomain
 import ComdExecutors
+import ComdFormats
+import ComdRecipes
 import ComdSettings
 import ComdStore
 import ComdTransformer
@@ -40,5 +42,28 @@ extension Run {
     throw ComdError.invalidInput(
       "the run needs up to \(short(Double(needed) / 1e9)) GB for its students and checkpoints, but "
         + "\(folder) has \(short(Double(free) / 1e9)) GB free: make room, or use another --dir")
+  }
+}
+
+extension RunSettings {
+  /// What the models' configs say about a run, before their weights are downloaded.
+  func adviceBeforeDownload() throws -> [String] {
+    let photo = SampleShape.typical
+    let student = try outlineForForecast(self)
+    let cost = student.cost(of: photo.size)
+    let sampleTokens = cost.imageTokens + Method.turnsMax * photo.textTokens
+    let memory = try WorkerMemory(self, rows: sampleTokens, workers: [1, 2])
+    let inference = memory.student.least + (memory.teacher?.least ?? 0)
+    let bytes = (memory.training.values.max() ?? 0) + inference
+    var lines = ["each worker will need up to \(short(Double(bytes) / 0x1p30)) GiB of memory"]
+    if cost.tiles > 1 {
+      lines.append(
+        "the student splits a photo into \(cost.tiles) tiles; a lower --resolution is faster")
+    } else if case .area = student.imageProcessor?.resize {
+      lines.append(
+        "this assumes images of \(photo.size.width) × \(photo.size.height) pixels; larger ones "
+          + "take much longer; --resolution scales them down")
+    }
+    return lines
   }
 }

@@ -46,7 +46,9 @@ package actor ClusterLoop {
   /// Recent events, for the operator.
   private var recent: [StatusReport.Happening] = []
   private static let recentMax = 12
-  private var forecast: PhaseHistory
+  private var remainingTime = RemainingTime()
+  /// When the run entered its first phase, in seconds since 1970.
+  private let began: Double
   /// The highest fraction so far, so that the dashboard's bar stays put when the estimate grows.
   private var runProgress = 0.0
   /// The number of stored results at the last throughput sample, and its time.
@@ -70,7 +72,7 @@ package actor ClusterLoop {
     self.nameFiles = nameFiles
     self.restore = restore
     troubles = (try? store.faultyWorkers()) ?? [:]
-    forecast = PhaseHistory(phases: (try? store.phases()) ?? [])
+    began = (try? store.phases())?.first?.at ?? Date().timeIntervalSince1970
   }
 
   private var now: Moment { Moment(measured: ContinuousClock.now - start) }
@@ -139,12 +141,12 @@ package actor ClusterLoop {
     status.troubles? += troubles.sorted { $0.key < $1.key }.map(\.value)
     let date = Date().timeIntervalSince1970
     let cores = status.workers.filter { $0.isEndpoint != true }.map(\.threads).reduce(0, +)
-    let left = forecast.remaining(
-      in: machine.phase, left: status.phaseTimeLeft, expected: figures.forecast,
-      with: .init(cores: cores, secondsPerRequest: figures.secondsPerRequest), at: date)
+    let left = remainingTime.estimate(
+      in: machine.phase, rest: status.phaseRest, of: figures.forecast,
+      WorkRates(cores: cores, secondsPerRequest: figures.secondsPerRequest), at: date)
     if let left, !status.paused {
       status.runEtaSeconds = left
-      let elapsed = forecast.elapsed(at: date)
+      let elapsed = date - began
       runProgress = max(runProgress, elapsed + left > 0 ? elapsed / (elapsed + left) : 1)
       status.runProgress = runProgress
     }
@@ -217,7 +219,8 @@ package actor ClusterLoop {
     let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
     guard !changes.isEmpty else { return }
     for case .phase(let phase, _) in changes {
-      forecast.begin(phase, at: Date().timeIntervalSince1970)
+      remainingTime.begin(
+        phase, of: recipeProgress.figures.forecast, at: Date().timeIntervalSince1970)
     }
     try store.commit(changes, history: effects.compactMap(\.history))
     for change in changes { log.trace("durable: \(change.words)") }

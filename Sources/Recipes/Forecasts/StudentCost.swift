@@ -22,7 +22,7 @@ struct StudentCost {
     let tower = cost.tower
     let decoder = cost.decoder(tokens: shape.textTokens)
     let precision = settings.models.student.precision
-    let towerPerPass = settings.finetune.trained == .all ? tower : 0
+    let towerPerPass = settings.finetune.trained.includesVision ? tower : 0
     let decoderPasses = Double(TrainingPasses.ofDecoder(settings))
     perImage = coreSeconds(of: tower - towerPerPass, in: settings.answeringPrecision ?? precision)
     perAnswer = coreSeconds(of: towerPerPass + decoder, in: precision)
@@ -68,13 +68,13 @@ package struct SampleShape: Sendable {
 }
 
 /// The cost of training on a sample, in multiples of a forward pass.
-package enum TrainingPasses {
+private enum TrainingPasses {
   /// The forward pass, the gradients of the activations, and the gradients of the weights.
-  package static let allWeights = 3
+  static let allWeights = 3
   /// LoRA freezes the weights, so they need no gradients.
-  package static let adaptersOnly = 2
+  static let adaptersOnly = 2
 
-  package static func ofDecoder(_ settings: RunSettings) -> Int {
+  static func ofDecoder(_ settings: RunSettings) -> Int {
     settings.finetune.adapters == nil ? allWeights : adaptersOnly
   }
 }

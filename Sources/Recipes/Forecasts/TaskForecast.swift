@@ -1,29 +1,23 @@
 import ComdCoordinatorCore
 import ComdDistillation
 import ComdDomain
-import ComdExecutors
 import ComdFormats
 import ComdProbing
-package import ComdSettings
-package import ComdTasks
+import ComdSettings
+import ComdTasks
 import ComdTransformer
 
 /// The work of a task's run, phase by phase. It assumes the slowest encoder and no early stopping,
 /// so a run often takes less.
-package struct TaskForecast {
+struct TaskForecast {
   private let settings: RunSettings
   private let split: TaskSplit
   private let parameters: TaskParameters
 
-  package init(_ settings: RunSettings, _ split: TaskSplit, _ parameters: TaskParameters) {
+  init(_ settings: RunSettings, _ split: TaskSplit, _ parameters: TaskParameters) {
     self.settings = settings
     self.split = split
     self.parameters = parameters
-  }
-
-  /// Roughly how long this machine takes to train and validate the student, in seconds.
-  package func studentSeconds() throws -> Double {
-    try phases().compactMap(\.coreSeconds).reduce(0, +) / Double(availableProcessors())
   }
 
   /// - Throws: if the student's config cannot be read.

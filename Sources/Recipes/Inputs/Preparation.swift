@@ -6,9 +6,9 @@ import ComdDistillation
 import ComdDomain
 import Foundation
 import ComdBlobStore
-package import Logging
+import Logging
 import ComdPromptEncoding
-package import ComdSettings
+import ComdSettings
 package import ComdStore
 import ComdTasks
 
@@ -25,7 +25,7 @@ package struct Preparation: Sendable {
   let reader: RecordReader
   let folder: RunFolder
   let progress: PreparationProgress
-  let log: Logger
+  var log: Logger
 
   var fileDigests: FileDigestCache { reader.fileDigests }
   var taskParameters: TaskParameters { recipe.taskParameters(for: settings) }
@@ -45,11 +45,6 @@ package struct Preparation: Sendable {
     reader = RecordReader(fileDigests: run.fileDigests, folder: images, progress: progress)
     try pinInputs()
     try store.setValue(SpendingLimits.fact, SpendingLimits(settings))
-  }
-
-  /// Opens a run without a coordinator, and pins its inputs. The caller closes `store`.
-  package init(_ settings: RunSettings, runFolder: String, log: Logger) throws {
-    try self.init(settings, recipe: settings.recipe, in: OpenedRun(folder: runFolder), log: log)
   }
 
   /// Copies what another run has paid for: the models' results, and a person's decision between the

@@ -16,14 +16,7 @@ struct InstructionData {
 
   private var method: Method { inputs.settings.method }
 
-  /// Whether later iterations get their instructions from the augmentor. They do not if there are
-  /// candidates to select from, or if the limit on requests leaves none for the augmentor.
-  var augments: Bool {
-    guard let requests = plan.requests else { return true }
-    // A single iteration has no use for difficulties, so it pays only a judge that was asked for.
-    let usesDifficulties = method.iterations > 1 || inputs.settings.judge != nil
-    return (requests.augments && usesDifficulties) || method.judgesShortAnswers
-  }
+  var augments: Bool { plan.augments(under: method) }
 
   var allowance: IterationAllowance { IterationAllowance(inputs: inputs, plan: plan.requests) }
 
@@ -122,7 +115,9 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
       pools = Pools(imported: pools.imported.map(InstructionDraft.init))
     }
   } else {
-    let planned = try planInstructions(inputs)
+    let planned = try preparation.planInstructions(
+      preparation.readInstructions(for: models), for: models,
+      benchmarks: inputs.benchmarks.flatMap(\.questions.items))
     let pool = planned.pool
     plan = planned.plan
     try await inputs.begin(showing: pool.lazy.flatMap(\.images).first)
@@ -134,7 +129,10 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
 
   let data = InstructionData(inputs: inputs, plan: plan, importedPools: pools)
   let method = inputs.settings.method
-  let forecast = data.forecast()
+  let forecast = InstructionForecast(
+    settings: inputs.settings, plan: plan, first: pools.cache,
+    benchmarkRequests: inputs.benchmarkRequests
+  ).phases
   run.progress.show(pools)
   run.progress.update { figures in
     figures.iterations = method.iterations

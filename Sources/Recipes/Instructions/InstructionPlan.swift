@@ -21,6 +21,14 @@ struct InstructionPlan: Codable, Sendable {
 
   var completesFirstInstructions: Bool { firstPoolRequests > 0 || !validationImages.isEmpty }
 
+  /// Whether later iterations get their instructions from the augmentor. They do not if there are
+  /// candidates to select from, or if the limit on requests leaves none for the augmentor.
+  func augments(under method: Method) -> Bool {
+    guard let requests else { return true }
+    // A single iteration has no use for difficulties, so it pays only a judge that was asked for.
+    return (requests.augments && method.iterations > 1) || method.judgesShortAnswers
+  }
+
   /// The images that may be trained on, besides those of the first pool.
   var laterImages: [Digest] { freshImages + (requests?.candidates.flatMap(\.images) ?? []) }
 
@@ -37,29 +45,34 @@ struct InstructionPlan: Codable, Sendable {
   }
 }
 
-/// Reads the instructions file, and divides it under the limit on requests.
-func planInstructions(_ inputs: RunInputs) throws -> (pool: [Instruction], plan: InstructionPlan) {
-  let preparation = inputs.preparation
-  let imported = try preparation.readInstructions(for: inputs.models.prompted)
-  var pool = imported.instructions
-  try preparation.checkVision(inputs.models.prompted, asked: pool, [])
+extension Preparation {
+  /// Divides the user's instructions under the limit on requests.
+  ///
+  /// - Parameter firstInstructions: the requests for them; nil if they are sent already, or not
+  ///   needed.
+  func planInstructions(
+    _ imported: ImportedPool, for models: PromptedModels, benchmarks: [EvaluationQuestion],
+    firstInstructions: Int? = nil
+  ) throws -> (pool: [Instruction], plan: InstructionPlan) {
+    var pool = imported.instructions
+    try checkVision(models, asked: pool, [])
 
-  var plan = InstructionPlan()
-  plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
-  plan.requests = try preparation.requestPlan(
-    for: &pool, evaluated: inputs.benchmarkRequests + plan.validation.count)
-  preparation.logSelection(
-    of: plan.requests?.perIteration ?? 0, from: plan.requests?.candidates.count ?? 0)
+    var plan = InstructionPlan()
+    plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
+    let evaluated = benchmarks + plan.validation
+    plan.requests = try requestPlan(
+      for: &pool, firstInstructions: firstInstructions, evaluated: evaluated.count)
+    logSelection(of: plan.requests?.perIteration ?? 0, from: plan.requests?.candidates.count ?? 0)
 
-  let evaluated = inputs.benchmarks.flatMap(\.questions.items) + plan.validation
-  plan.freshImages = try preparation.freshImages(for: pool, plan.requests, without: evaluated)
-  plan.completeFirstInstructions(
-    pool, inputs.settings, trainedBefore: try preparation.settings.imagesKnownToStudent())
-  preparation.announce(plan)
-  plan.lookalikes = preparation.checkForLookalikes(
-    validation: plan.validation.flatMap(\.images) + plan.validationImages,
-    training: pool.flatMap(\.images) + plan.laterImages)
-  return (pool, plan)
+    plan.freshImages = try freshImages(for: pool, plan.requests, without: evaluated)
+    plan.completeFirstInstructions(
+      pool, settings, trainedBefore: try settings.imagesKnownToStudent())
+    announce(plan)
+    plan.lookalikes = checkForLookalikes(
+      validation: plan.validation.flatMap(\.images) + plan.validationImages,
+      training: pool.flatMap(\.images) + plan.laterImages)
+    return (pool, plan)
+  }
 }
 
 extension Preparation {

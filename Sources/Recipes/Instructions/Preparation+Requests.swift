@@ -18,9 +18,12 @@ extension Preparation {
   ///   - evaluated: the items of the validation set and the evaluation sets.
   /// - Returns: nil if there is no limit.
   /// - Throws: `PreparationError` if the limit leaves too little for training.
-  func requestPlan(for pool: inout [Instruction], evaluated: Int) throws -> RequestPlan? {
+  func requestPlan(for pool: inout [Instruction], firstInstructions: Int?, evaluated: Int) throws
+    -> RequestPlan?
+  {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
-    let requests = try requestsForTraining(of: limit, firstInstructions: nil, evaluated: evaluated)
+    let requests = try requestsForTraining(
+      of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
     let (first, later) = divide(requests, among: pool)
     if first.count < pool.count {
       log.notice(
@@ -55,7 +58,7 @@ extension Preparation {
   }
 
   /// The instructions of the first iteration, and the plan for the others.
-  func divide(_ requests: Int, among pool: [Instruction])
+  private func divide(_ requests: Int, among pool: [Instruction])
     -> (first: [InstructionDraft], plan: RequestPlan)
   {
     settings.method.plan(requests, for: pool.map(InstructionDraft.init)) {
@@ -69,7 +72,9 @@ extension Preparation {
   ///   - firstInstructions: the requests for them; nil if they are sent already, or not needed.
   ///   - evaluated: the items of the validation set and the evaluation sets.
   /// - Throws: `PreparationError` if that is too little.
-  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws -> Int {
+  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws
+    -> Int
+  {
     let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
     let first = firstInstructions ?? generated?.asked ?? 0
     // One preview is planned for. Those with other options have used requests for nothing.
@@ -106,12 +111,5 @@ extension Preparation {
     log.notice("the request limit allows first instructions for \(count) of \(names.count) images")
     var random = SeededRandom(seed: settings.method.seed, "images within the limit")
     return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
-  }
-}
-
-extension [LoadedEvaluationSet] {
-  /// The requests that the teacher gets for these sets.
-  var teacherRequests: Int {
-    map { $0.asked.items.count + ($0.likelihood?.items.count ?? 0) }.reduce(0, +)
   }
 }

@@ -10,7 +10,7 @@ package struct TaskParameters: Sendable {
   var selectsBeforeTraining: Bool
   /// Whether the plan has all of the run's iterations and requests. Otherwise it has the first
   /// iteration, and the recipe may go on until the teacher has answered every image.
-  package var hasFixedSize = true
+  var hasFixedSize = true
   /// The requests that the plan divides, given the folder's images, the requests that the limit
   /// leaves, and the size of the validation set if that is decided.
   var firstRequests: @Sendable (_ images: Int, _ limit: Int, _ validation: Int?) -> Int = {

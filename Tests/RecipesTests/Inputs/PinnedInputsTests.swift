@@ -35,8 +35,9 @@ struct PinnedInputsTests {
     run: Value, said: [String]
   ) {
     let said = SaidLines()
+    let settings = try RunSettings.load(file: cluster.config)
     let preparation = try Preparation(
-      RunSettings.load(file: cluster.config), runFolder: folder.path,
+      settings, recipe: settings.recipe, in: OpenedRun(folder: folder.path),
       log: Logger(label: "test") { _ in said.handler })
     defer { preparation.store.close() }
     return (try await body(preparation), said.lines)
@@ -46,7 +47,10 @@ struct PinnedInputsTests {
   private func read() async throws -> RunInputs {
     try await start { preparation in
       let inputs = try RunInputs(preparation)
-      _ = try planInstructions(inputs)
+      let models = inputs.models.prompted
+      _ = try preparation.planInstructions(
+        preparation.readInstructions(for: models), for: models,
+        benchmarks: inputs.benchmarks.flatMap(\.questions.items))
       return inputs
     }.run
   }

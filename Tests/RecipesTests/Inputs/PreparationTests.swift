@@ -32,7 +32,7 @@ extension Preparation {
   /// Opens the run's store, which the caller closes. Logs nothing.
   init(_ settings: RunSettings, in path: String) throws {
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-    try self.init(settings, runFolder: path, log: log)
+    try self.init(settings, recipe: settings.recipe, in: OpenedRun(folder: path), log: log)
   }
 
   /// Starts or resumes competitive distillation, and stops when it has its instructions.

@@ -43,7 +43,7 @@ struct RunCommand: AsyncParsableCommand {
   var workers: Int?
   @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
   var threads: Int?
-  @Flag(help: "Show the teacher's answers about a few images and a forecast, and stop.")
+  @Flag(help: "Check the inputs, show a few of the teacher's answers and a forecast, and stop.")
   var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
@@ -86,10 +86,7 @@ struct RunCommand: AsyncParsableCommand {
       config.map { .config($0) } ?? .options(options), folder: folder,
       resultsFrom: others.resultsFrom, verbosity.reporter(log: logFile))
     logFile.begin(in: folder)
-    if preview {
-      let (findings, text) = try await untilStopped { try await run.preview() }
-      return try facts.show(findings, or: text)
-    }
+    if preview { return try await facts.showPreview { try await run.preview() } }
     let workers = workers ?? run.defaultWorkers
     let threads = threads ?? defaultThreads(workers: workers)
     let result = try await withDashboard(of: run, allowsOtherPort: true) {

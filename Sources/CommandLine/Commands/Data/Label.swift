@@ -65,7 +65,7 @@ struct Label: AsyncParsableCommand {
       "How iterations choose images: at random, or where the student is least sure (default for a "
         + "classifier: margin).", valueName: "rule"))
   var selection: SelectionRule?
-  @Flag(help: "Show the teacher's answers about a few images, and stop.")
+  @Flag(help: "Check the inputs, show a few of the teacher's answers and a forecast, and stop.")
   var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
@@ -98,10 +98,7 @@ struct Label: AsyncParsableCommand {
       resultsFrom: others.resultsFrom, out: out, format: certificate.output.format,
       verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
-    if preview {
-      let (findings, text) = try await untilStopped { try await labeling.preview() }
-      return try facts.show(findings, or: text)
-    }
+    if preview { return try await facts.showPreview { try await labeling.preview() } }
     let workers = workers ?? labeling.run.defaultWorkers
     let placement: PredictionPlan.Placement = cluster.map { .cluster(config: $0) } ?? .thisProcess
     let summary: LabelSummary

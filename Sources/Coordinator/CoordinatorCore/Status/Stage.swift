@@ -54,7 +54,7 @@ extension StatusReport {
   }
 
   /// What the current rate says about the rest of the phase.
-  public var phaseTimeLeft: PhaseHistory.TimeLeft {
+  public var phaseRest: RemainingTime.PhaseRest {
     guard let training = activeTraining else {
       let hasNoJobs = stage != nil && jobs.waiting + jobs.leased == 0
       guard let seconds = hasNoJobs ? 0 : etaSeconds else { return .atLeast(0) }

@@ -69,7 +69,7 @@ public struct StatusReport: Codable, Sendable {
   public var jobsPerSecond: Double?
   /// Until the end of the phase, at the current rate.
   public var etaSeconds: Double?
-  /// Until the end of the whole run, as `PhaseHistory` estimates it.
+  /// Until the end of the whole run, as `RemainingTime` estimates it.
   public var runEtaSeconds: Double?
   /// The elapsed fraction of the run's time, from 0 to 1.
   public var runProgress: Double?

@@ -9,7 +9,7 @@ package final class RecipeProgress: Sendable {
     /// estimated.
     package var forecast: [PhaseForecast] = []
     package var stage: Stage?
-    /// See `PhaseHistory.Capacity`.
+    /// See `WorkRates`.
     package var secondsPerRequest: Double?
     package var iterations = 0
     package var tuningPool = 0

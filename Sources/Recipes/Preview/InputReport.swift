@@ -1,23 +1,23 @@
 /// How a run would use its inputs.
-public struct InputReport: Encodable, Sendable {
+package struct InputReport: Encodable, Sendable {
   /// One file, or one evaluation set.
-  public struct Source: Encodable, Sendable {
-    public var name: String
-    public var file: String
-    public var records: Int
-    public var skipped: Int
+  package struct Source: Encodable, Sendable {
+    package var name: String
+    package var file: String
+    package var records: Int
+    package var skipped: Int
     /// The number of skipped records, by reason.
-    public var reasons: [String: Int]
+    package var reasons: [String: Int]
     /// The first skipped records, with their reasons.
-    public var examples: [String]
+    package var examples: [String]
   }
 
   /// Minimum, median, 90th percentile and maximum of a distribution.
-  public struct Spread: Encodable, Sendable {
-    public var least: Int
-    public var median: Int
-    public var ninetieth: Int
-    public var most: Int
+  package struct Spread: Encodable, Sendable {
+    package var least: Int
+    package var median: Int
+    package var ninetieth: Int
+    package var most: Int
 
     /// Nil if `numbers` is empty.
     init?(_ numbers: [Int]) {
@@ -30,46 +30,44 @@ public struct InputReport: Encodable, Sendable {
     }
   }
 
-  public struct Training: Encodable, Sendable {
-    public var name: String
-    public var samples: Int
-    public var steps: Int
+  package struct Training: Encodable, Sendable {
+    package var name: String
+    package var samples: Int
+    package var steps: Int
   }
 
   /// The name of pretraining in `sources` and `trainings`, which other programs read.
-  public static let pretrainingName = "stage 1"
+  package static let pretrainingName = "stage 1"
 
   /// Problems that prevent the run from starting.
-  public var problems: [String] = []
-  public var sources: [Source] = []
+  package var problems: [String] = []
+  package var sources: [Source] = []
   /// The number of first instructions that the teacher will be asked for; nil if the run has
   /// instructions. The figures below then describe placeholders.
-  public var firstInstructions: Int?
-  public var questions = 0
+  package var firstInstructions: Int?
+  package var questions = 0
   /// Size of the validation set, which is not part of `questions`.
-  public var validation = 0
-  /// What `method.max_teacher_requests` leaves for training data; nil without that limit.
-  public var requestsForTraining: Int?
+  package var validation = 0
   /// Instructions with at least one image.
-  public var questionsWithImage = 0
+  package var questionsWithImage = 0
   /// Instructions that duplicate an earlier one about the same images.
-  public var repeatedQuestions = 0
-  public var images = 0
+  package var repeatedQuestions = 0
+  package var images = 0
   /// The images' longer edge, in pixels.
-  public var imageEdges: Spread?
+  package var imageEdges: Spread?
   /// Prompt length in the student's tokens, including image tokens.
-  public var questionTokens: Spread?
+  package var questionTokens: Spread?
   /// Length of the pretraining samples, in tokens.
-  public var sampleTokens: Spread?
-  public var contextLength: Int?
+  package var sampleTokens: Spread?
+  package var contextLength: Int?
   /// Pretraining and the first iteration's fine-tuning. Later training runs depend on the
   /// instructions' difficulty.
-  public var trainings: [Training] = []
+  package var trainings: [Training] = []
 
   /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case problems, sources, questions, repeatedQuestions, questionTokens, sampleTokens
-    case contextLength, trainings, firstInstructions, requestsForTraining
+    case contextLength, trainings, firstInstructions
     case validation = "heldOut"
     case questionsWithImage = "questionsWithPicture"
     case images = "pictures"

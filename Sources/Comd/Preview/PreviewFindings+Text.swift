@@ -1,26 +1,10 @@
 import ComdRecipes
-import Comd
-import ComdCoordinatorCore
-import ComdCoordinatorRuntime
-import ComdDistillation
 import ComdWorkerRuntime
+import Foundation
 
-extension DataCheck {
-  /// Everything that the check reports.
-  struct Found: Encodable {
-    static let workerCounts = [1, 2, 4, 8]
-
-    var inputs: InputReport
-    var memoryBytes: WorkerMemory?
-    /// The estimated requests to each endpoint. The list is empty if all models run on workers.
-    var servers: [ServerRequests] = []
-    /// The estimated time for one worker on a machine like this one.
-    var seconds: TimeEstimate?
-  }
-}
-
-extension DataCheck.Found {
-  var text: String {
+extension PreviewFindings {
+  /// The findings for the terminal: the inputs, the teacher's answers, and the estimates.
+  package var text: String {
     var parts = inputs.sources.map(text(of:))
     if let count = inputs.firstInstructions {
       parts.append(
@@ -31,7 +15,7 @@ extension DataCheck.Found {
       facts.append(["\(inputs.images) images, longer edge in pixels"] + cells(edges))
     }
     if let tokens = inputs.questionTokens {
-      facts.append(["instructions with their images, tokens"] + cells(tokens))
+      facts.append(["prompts with their images, tokens"] + cells(tokens))
     }
     if let tokens = inputs.sampleTokens {
       facts.append(["pretraining samples, tokens"] + cells(tokens))
@@ -41,7 +25,8 @@ extension DataCheck.Found {
     }
     if let context = inputs.contextLength { parts.append("student context: \(context) tokens") }
     if inputs.questions > 0 {
-      var text = "\(inputs.questions) instructions, \(inputs.questionsWithImage) with an image"
+      var text =
+        "\(inputs.questions) prompts for training, \(inputs.questionsWithImage) with an image"
       if inputs.repeatedQuestions > 0 {
         text += "; \(inputs.repeatedQuestions) are duplicates"
       }
@@ -57,7 +42,10 @@ extension DataCheck.Found {
           inputs.trainings.map { [displayName($0.name), "\($0.samples)", "\($0.steps)"] }))
     }
     if let memoryBytes { parts.append(text(of: memoryBytes)) }
-    if !servers.isEmpty { parts.append(ServerRequests.text(servers)) }
+    if let answersText { parts.append(answersText) }
+    // The summary has the figures of a single one.
+    if servers.count > 1 { parts.append(serversText) }
+    if !summary.isEmpty { parts.append(summary.joined(separator: "\n")) }
     return parts.joined(separator: "\n\n")
   }
 
@@ -95,20 +83,12 @@ extension DataCheck.Found {
       """
   }
 
-  /// Work is shared evenly, so the time is divided by the number of workers.
-  func timeText(iterations: Int) -> String {
-    guard let seconds else { return "" }
-    func cell(_ range: TimeEstimate.Range, _ workers: Int) -> String {
-      let from = range.from / Double(workers)
-      let to = range.to / Double(workers)
-      return clock(from) == clock(to) ? clock(to) : "\(clock(from)) to \(clock(to))"
+  private var serversText: String {
+    let rows = servers.map { server in
+      let tokens = [server.promptTokens, server.replyTokens].map { $0?.description ?? "–" }
+      let cost = server.cost.map { String(format: "%.2f", $0) } ?? "–"
+      return [server.role, server.model, "\(server.requests)"] + tokens + [cost]
     }
-    var rows = [("pretraining", seconds.pretraining), ("iteration 1", seconds.firstIteration)]
-    if let first = seconds.bootstrapping { rows.insert(("first instructions", first), at: 0) }
-    if iterations > 1 { rows.append(("all \(iterations) iterations and pretraining", seconds.all)) }
-    let table = textTable(
-      ["time by number of workers like this machine"] + Self.workerCounts.map { "\($0)" },
-      rows.map { name, range in [name] + Self.workerCounts.map { cell(range, $0) } })
-    return "\n" + table
+    return textTable(["role", "model", "requests", "tokens in", "tokens out", "cost"], rows)
   }
 }

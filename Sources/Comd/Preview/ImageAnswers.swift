@@ -9,35 +9,14 @@ import ComdSettings
 import ComdStore
 import ComdTasks
 
-extension Run {
-  /// Asks the teacher about a few images, and writes `preview.html`. The answers go into
-  /// the run's ledger, so the run does not ask for them again.
-  ///
-  /// - Returns: the findings, also as text.
-  package func preview() async throws -> (findings: any Encodable & Sendable, text: String) {
-    guard humanTeacher == nil else {
-      throw ComdError.invalidInput("--preview shows a model's answers: omit it for --teacher human")
-    }
-    guard settings.task?.maxTeacherRequests != 0 else {
-      throw ComdError.invalidInput("a preview sends requests: pass --max-teacher-requests")
-    }
-    guard !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil else {
-      throw ComdError.invalidInput(
-        "--preview cannot start an external engine; set the teacher's `endpoint`")
-    }
-    guard let task = settings.task else { return try await previewInstructions() }
-    return try await Preview(self, task).run()
-  }
-}
-
-extension TaskPreview {
+extension ImageSample {
   /// Calls `body` with the task's teacher. The timing excludes calibration, which happens only once
   /// and so would distort a forecast.
   func asking<Value: Sendable>(
     _ settings: RunSettings, _ reporter: Reporter,
     _ body: @escaping @Sendable (TaskModel) async throws -> Value
   ) async throws -> Timed<Value> {
-    guard let task = settings.task else { preconditionFailure("a preview has a task") }
+    guard let task = settings.task else { preconditionFailure("only a task samples images") }
     let local = settings.models.teacher
     return try await budget.withTeacher(of: settings, reporter) { [teacher] backend in
       let model = TaskModel(
@@ -49,9 +28,9 @@ extension TaskPreview {
   }
 }
 
-/// The teacher's answers about a few images, and a forecast.
-private struct Preview: Sendable {
-  typealias Findings = PreviewFindings
+/// The teacher's answers about a few of a task's images.
+struct ImageAnswers: Sendable {
+  private typealias Findings = PreviewFindings
 
   /// A row of the table of answers.
   private struct AnswerCount {
@@ -72,51 +51,47 @@ private struct Preview: Sendable {
 
   private let settings: RunSettings
   private let task: TaskSettings
-  private let runFolder: String
-  private let stored: TaskPreview
+  private let sample: ImageSample
   private let reporter: Reporter
 
-  init(_ run: Run, _ task: TaskSettings) throws {
-    settings = run.settings
-    runFolder = run.folder
-    reporter = run.reporter
+  init(_ sample: ImageSample, _ settings: RunSettings, _ reporter: Reporter) {
+    guard let task = settings.task else { preconditionFailure("only a task samples images") }
+    self.settings = settings
     self.task = task
-    stored = try TaskPreview(
-      settings, recipe: run.recipe, runFolder: runFolder, resultsFrom: run.resultsFrom,
-      log: reporter.serviceLog("preview"))
+    self.sample = sample
+    self.reporter = reporter
   }
 
-  func run() async throws -> (Findings, String) {
-    defer { stored.close() }
-    let answers = try await stored.asking(settings, reporter, ask)
-    var findings = try forecast(answers.value, timing: answers.timing)
+  func ask() async throws -> SampleAnswers {
+    let asked = try await sample.asking(settings, reporter) { try await self.rows(from: $0) }
+    var rows = asked.value
+    var opinion: SecondOpinion?
     do {
-      try compareWithClassNames(&findings)
+      opinion = try compareWithClassNames(&rows)
     } catch  where !Task.isCancelled {
       reporter.warning("the zero-shot classifier gives no second opinion: \(error)")
     }
-    let path = runFolder + "/preview.html"
-    try write(Data(page(findings).utf8), toFile: path)
-    reporter.info(
-      "preview: \(path). To start the run, rerun the command without --preview; it reuses these "
-        + "answers")
-    let table = distribution(findings.answers)
-    let summary = sentences(findings).joined(separator: "\n")
-    return (findings, textTable(table.header, table.rows) + "\n\n" + summary)
+    let table = distribution(rows)
+    return SampleAnswers(
+      rows: rows, timing: asked.timing,
+      tokens: try TokensPerRequest(in: sample.budget.ledger, sample: rows), secondOpinion: opinion,
+      text: textTable(table.header, table.rows),
+      remarks: remarks(on: rows) + (opinion?.sentences ?? []), heading: task.definition.prompt,
+      html: html(rows))
   }
 
   /// Images that the run asks the teacher about anyway.
   private var shown: [TaskSplit.Item] {
-    let validation = stored.split.validation
-    let training = stored.split.training
+    let validation = sample.split.validation
+    let training = sample.split.training
     return Array((validation + training.filter { $0.label == nil }).prefix(Self.imagesMax))
   }
 
-  private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
+  private func rows(from model: TaskModel) async throws -> [Findings.Answer] {
     try await reporter.map(shown, "asking the teacher", unit: "images") { item in
       var row = Findings.Answer(image: item.name, label: item.label?.text)
       do {
-        let (answer, reply) = try await model.answer(stored.image(item))
+        let (answer, reply) = try await model.answer(sample.image(item))
         row.promptTokens = reply.promptTokens
         row.answer = answer.text
         if answer.isCorrected { row.corrected = true }
@@ -129,35 +104,25 @@ private struct Preview: Sendable {
     }
   }
 
-  private func compareWithClassNames(_ findings: inout Findings) throws {
+  private func compareWithClassNames(_ rows: inout [Findings.Answer]) throws -> SecondOpinion? {
     guard let heads = task.definition.heads,
       let classifier = try ZeroShotClassifier(settings, fetch: { try $0.download(reporter) })
-    else { return }
+    else { return nil }
     var compared: [Int: SecondOpinion.Answers] = [:]
     let progress = reporter.progress("getting a second opinion", unit: "images", total: shown.count)
     for (row, item) in shown.enumerated() {
       try Task.checkCancellation()
       progress.update(row)
-      guard let teacher = findings.answers[row].answer.flatMap(heads.classes) else { continue }
-      let names = try classifier.classes(of: stored.image(item))
+      guard let teacher = rows[row].answer.flatMap(heads.classes) else { continue }
+      let names = try classifier.classes(of: sample.image(item))
       compared[row] = SecondOpinion.Answers(teacher: teacher, names: names)
     }
     progress.finish(shown.count)
-    let opinion = SecondOpinion(on: Array(compared.values), heads, subject: stored.teacher)
-    findings.secondOpinion = opinion
+    let opinion = SecondOpinion(on: Array(compared.values), heads, subject: sample.teacher)
     for (row, answers) in compared {
-      findings.answers[row].classNames = opinion?.alternative(to: answers, heads)
+      rows[row].classNames = opinion?.alternative(to: answers, heads)
     }
-  }
-
-  /// Extrapolates from the preview's requests to those of the whole run.
-  private func forecast(_ answers: [Findings.Answer], timing: TeacherTiming) throws -> Findings {
-    let split = stored.split
-    let requests = stored.parameters.hasFixedSize ? split.requests : split.images
-    var findings = Findings(answers: answers, teacherRequests: requests)
-    findings.studentSeconds = try? TaskForecast(settings, split, stored.parameters).studentSeconds()
-    try findings.extrapolate(timing, stored.budget.ledger, settings)
-    return findings
+    return opinion
   }
 
   /// How often each answer was given; for a schema, each value of each field.
@@ -183,20 +148,19 @@ private struct Preview: Sendable {
     return (["answer", "images"], rows.map { [shortened($0.text), "\($0.images)"] })
   }
 
-  private func sentences(_ findings: Findings) -> [String] {
+  private func remarks(on rows: [Findings.Answer]) -> [String] {
     var lines: [String] = []
-    let labeledCount = findings.answers.count(where: { $0.label != nil })
+    let labeledCount = rows.count(where: { $0.label != nil })
     if labeledCount > 0 {
-      let correctCount = findings.answers.count(where: isCorrect)
+      let correctCount = rows.count(where: isCorrect)
       lines.append("The teacher gets \(correctCount) of \(labeledCount) labels right.")
     }
-    let answered = findings.answers.filter { $0.answer != nil }
+    let answered = rows.filter { $0.answer != nil }
     let correctedCount = answered.count(where: { $0.corrected == true })
     if let corrections = Corrections(count: correctedCount, of: answered.count) {
       lines.append(corrections.sentence + " To use its own answers, pass --no-calibration.")
     }
-    return lines + (findings.secondOpinion?.sentences ?? [])
-      + findings.sentences(settings, hasFixedSize: stored.parameters.hasFixedSize)
+    return lines
   }
 
   private func isCorrect(_ row: Findings.Answer) -> Bool {
@@ -204,10 +168,10 @@ private struct Preview: Sendable {
     return task.definition.agree(answer, label)
   }
 
-  private func page(_ findings: Findings) -> String {
-    let cards = zip(shown, findings.answers).map { item, row in
+  private func html(_ rows: [Findings.Answer]) -> String {
+    let cards = zip(shown, rows).map { item, row in
       imageCard(
-        try? thumbnail(stored.image(item).read(), name: item.name, mapping: task.pixelMapping),
+        try? thumbnail(sample.image(item).read(), name: item.name, mapping: task.pixelMapping),
         name: item.name,
         [
           (row.corrected == true ? "teacher, corrected" : "teacher", row.answer),
@@ -216,14 +180,10 @@ private struct Preview: Sendable {
           ("problem", row.problem),
         ])
     }
-    return htmlPage(
-      title: "\(settings.run): preview",
-      """
-      <h1>\(escaped(task.definition.prompt))</h1>
-      <p class="summary">\(escaped(sentences(findings).joined(separator: " ")))</p>
-      \(htmlTable("The teacher's answers", distribution(findings.answers)))
+    return """
+      \(htmlTable("The teacher's answers", distribution(rows)))
       <h2>\(cards.count) random images</h2>
       <section class="cards">\(cards.joined(separator: "\n"))</section>
-      """)
+      """
   }
 }

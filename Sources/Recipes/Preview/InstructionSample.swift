@@ -1,23 +1,27 @@
 import ComdBlobStore
 package import ComdCoordinatorRuntime
-import ComdDatasets
 import ComdDistillation
 package import ComdDomain
-package import ComdSettings
+import ComdSettings
 import ComdStore
 import ComdTasks
-package import Logging
 
-/// Plans a run with instructions without starting it, so that the teacher can be tried on a few of
-/// them. The replies are stored in the run's ledger.
-package final class InstructionPreview: Sendable {
+/// A few instructions of a run that has been planned, on which the teacher can be tried.
+package struct InstructionSample: Sendable {
   /// One of the user's instructions, or else the request with which the teacher writes one.
-  package struct Item: Sendable {
-    fileprivate enum Source {
-      case given(Instruction)
-      case toWrite(BootstrapPlan.Item)
-    }
+  enum Source: Sendable {
+    case given(Instruction)
+    case toWrite(BootstrapPlan.Item)
 
+    var images: [Digest] {
+      switch self {
+      case .given(let instruction): instruction.images
+      case .toWrite(let item): [item.image]
+      }
+    }
+  }
+
+  package struct Item: Sendable {
     fileprivate let source: Source
     package let images: [InputImage]
   }
@@ -33,61 +37,18 @@ package final class InstructionPreview: Sendable {
 
   /// Random training instructions, each about other images.
   package let items: [Item]
-  /// The instructions of the first iteration, and the images that they are about.
-  package let firstInstructions: Int
-  package let firstImages: Int
+  /// A run that has started has planned its requests, and may have none left for the sample.
+  package let hasStarted: Bool
   package let budget: Budget
   private let inputs: RunInputs
 
-  /// - Parameters:
-  ///   - resultsFrom: as for `DistillationProgram`.
-  ///   - isQuiet: the run follows at once, and will log its plan itself.
-  /// - Precondition: the run has no task, and has not started.
-  package init(
-    _ settings: RunSettings, runFolder: String, resultsFrom: String?, isQuiet: Bool = false,
-    log: Logger
-  ) throws {
-    var own = log
-    if isQuiet { own.logLevel = .error }
-    let preparation = try Preparation(settings, runFolder: runFolder, log: own)
-    if let resultsFrom { try preparation.importResults(from: resultsFrom, loggingTo: log) }
-    inputs = try RunInputs(preparation)
-    budget = Budget(settings, store: preparation.store)
-
-    var random = SeededRandom(seed: settings.method.seed, "preview")
-    let method = settings.method
-    let files = preparation.fileDigests
-    let folder = try preparation.readImageFolder(
-      for: inputs.models.prompted, evaluated: inputs.benchmarkRequests)
-    if let plan = folder?.plan {
-      var seen: Set<Digest> = []
-      let distinct = random.shuffled(plan.items).filter { seen.insert($0.image).inserted }
-      items = distinct.prefix(settings.previewAnswers).map {
-        Item(source: .toWrite($0), images: [files.inputImage($0.image)])
-      }
-      // Each of these instructions takes one request to write, and one to answer.
-      let share = (method.maxTeacherRequests ?? 0) / max(1, method.iterations)
-      (firstInstructions, firstImages) = method.completedPoolSize(
-        instructions: plan.items.count, images: plan.images.count,
-        allImages: try ImageListing(folder: settings.data.images).images.count,
-        requests: max(0, share - 2 * plan.items.count))
-    } else {
-      let (pool, plan) = try planInstructions(inputs)
-      var seen: Set<[Digest]> = []
-      let distinct = random.shuffled(pool).filter {
-        $0.images.isEmpty || seen.insert($0.images).inserted
-      }
-      items = distinct.prefix(InputTrial.images).map {
-        Item(source: .given($0), images: $0.images.map(files.inputImage))
-      }
-      (firstInstructions, firstImages) = method.completedPoolSize(
-        instructions: pool.count, images: distinct.count,
-        allImages: distinct.count + plan.freshImages.count, requests: plan.firstPoolRequests)
-    }
-    try files.save()
+  init(_ sources: [Source], _ inputs: RunInputs) throws {
+    let files = inputs.preparation.fileDigests
+    self.inputs = inputs
+    items = sources.map { Item(source: $0, images: $0.images.map(files.inputImage)) }
+    hasStarted = try inputs.store.hasStarted()
+    budget = Budget(inputs.settings, store: inputs.store)
   }
-
-  package func close() { inputs.store.close() }
 
   /// Has the teacher answer an item's instruction, which it may first have to write.
   package func example(of item: Item, from teacher: any Backend) async throws -> Example {
@@ -137,17 +98,6 @@ package final class InstructionPreview: Sendable {
     case .failure(let failure): throw Unusable(reason: "\(failure)")
     case .fineTuned: throw Unusable(reason: "the reply is not a text")
     }
-  }
-}
-
-extension Method {
-  /// An estimate of the first pool, after the augmentor has added to it with these requests.
-  fileprivate func completedPoolSize(instructions: Int, images: Int, allImages: Int, requests: Int)
-    -> (instructions: Int, images: Int)
-  {
-    let affordable = newInstructions(forRequests: requests)
-    let added = min(affordable, newInstructionsMax(pool: instructions, images: allImages))
-    return (instructions + added, min(allImages, images + added / instructionsPerRequest))
   }
 }
 

@@ -11,18 +11,18 @@ import Testing
 @testable import ComdCoordinatorRuntime
 @testable import ComdRecipes
 
-@Suite("Input validation")
-struct InputCheckTests {
+@Suite("A dry run")
+struct DryRunTests {
   private func read(
     _ cluster: TinyCluster, _ change: (inout RunSettings) -> Void = { _ in }
-  ) throws -> (report: InputReport, trial: TrialInputs?) {
+  ) throws -> DryRun.Outcome {
     var settings = try RunSettings.load(file: cluster.config)
     change(&settings)
     let said = SaidLines()
-    let check = try InputCheck(
-      settings, runFolder: cluster.folder + "/check",
+    let check = try DryRun(
+      settings, recipe: settings.recipe, runFolder: cluster.folder + "/check",
       log: Logger(label: "test") { _ in said.handler })
-    defer { try? check.close() }
+    defer { check.close() }
     return try check.read()
   }
 
@@ -43,8 +43,9 @@ struct InputCheckTests {
       {"image": "lost.png", "question": "how many red"},
       {"image": "run-00000.png", "question": "\(long)"}
       """, to: cluster.folder + "/instructions.json")
-    let (report, trial) = try read(cluster)
-    #expect(report.problems == [] && trial != nil)
+    let outcome = try read(cluster)
+    let report = outcome.report
+    #expect(report.problems == [] && outcome.plan != nil)
     #expect(report.questions == 8 && report.images > 4 && report.contextLength == 256)
     let instructions = try #require(report.sources.first)
     #expect(instructions.skipped == 2)
@@ -60,7 +61,7 @@ struct InputCheckTests {
   func names() throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
-    let (report, _) = try read(cluster) { $0.evaluate += $0.evaluate }
+    let report = try read(cluster) { $0.evaluate += $0.evaluate }.report
     let names = report.sources.map(\.name).filter { $0.hasPrefix("exact") }
     #expect(names == ["exact-match", "exact-match-2"])
     var settings = try RunSettings.load(file: cluster.config)
@@ -72,9 +73,9 @@ struct InputCheckTests {
   func validation() throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
-    let (half, _) = try read(cluster) { $0.data.validationSize = 6 }
+    let half = try read(cluster) { $0.data.validationSize = 6 }.report
     #expect(half.problems.isEmpty && half.questions == 6 && half.validation == 6)
-    let (more, _) = try read(cluster) { $0.data.validationSize = 7 }
+    let more = try read(cluster) { $0.data.validationSize = 7 }.report
     #expect(more.problems.contains { $0.contains("data.validation_size: 7 of 12 instructions") })
   }
 
@@ -84,8 +85,9 @@ struct InputCheckTests {
     defer { cluster.remove() }
     try FileManager.default.removeItem(atPath: cluster.folder + "/teacher/tokenizer.json")
     try Data("{".utf8).write(to: URL(filePath: cluster.folder + "/captions.json"))
-    let (report, trial) = try read(cluster)
-    #expect(report.problems.count == 2 && trial == nil)
+    let outcome = try read(cluster)
+    let report = outcome.report
+    #expect(report.problems.count == 2 && outcome.plan == nil)
     #expect(report.problems.contains { $0.contains("models.teacher") && $0.contains("tokenizer") })
     #expect(report.problems.contains { $0.contains("captions.json") })
     // The remaining statistics are still reported.
@@ -159,42 +161,53 @@ struct InputCheckTests {
     #expect(swapped.report.problems.first?.contains("is not the teacher with which") == true)
   }
 
-  @Test("writes a subset of the inputs for a trial run")
-  func trial() throws {
-    let cluster = try TinyCluster(instructions: 8)
-    defer { cluster.remove() }
-    let settings = try RunSettings.load(file: cluster.config)
-    let check = try InputCheck(
-      settings, runFolder: cluster.folder + "/check",
-      log: Logger(label: "test"))
-    defer { try? check.close() }
-    let inputs = try #require(try check.read().trial)
-    let small = try check.writeTrial(
-      inputs, instructions: 3, conversations: 2, to: cluster.folder + "/trial")
-    let other = try InputCheck(
-      small, runFolder: cluster.folder + "/second", log: Logger(label: "test"))
-    defer { try? other.close() }
-    let report = try other.read().report
-    #expect(report.problems == [] && report.questions == 3)
-    #expect(report.trainings.first?.samples == 2)
-  }
-
-  @Test("warns once if the run has too few steps, and not about those of its trial run")
-  func fewSteps() async throws {
+  @Test("warns if the run has too few steps")
+  func fewSteps() throws {
     let run = try MemoryRun(TinyInputs(instructions: 4))
     let said = run.said
-    let check = try InputCheck(
-      run.settings, runFolder: run.inputs.folder + "/check",
+    let check = try DryRun(
+      run.settings, recipe: run.settings.recipe, runFolder: run.inputs.folder + "/check",
       log: Logger(label: "test") { _ in said.handler })
-    defer { try? check.close() }
-    let inputs = try #require(try check.read().trial)
-    var warnings: Int { said.lines.count { $0.contains("too few to learn from") } }
-    #expect(warnings == 1)
+    defer { check.close() }
+    _ = try check.read()
+    #expect(said.lines.count { $0.contains("too few to learn from") } == 1)
+  }
 
-    run.settings = try check.writeTrial(
-      inputs, instructions: 2, conversations: 0, to: run.inputs.folder + "/trial")
-    try await run.finish()
-    #expect(warnings == 1)
+  /// The planned requests of a run with 100 instructions, by role.
+  private func requests(_ method: String) throws -> [ModelRole: Int] {
+    let inputs = try TinyInputs(instructions: 100, data: "validation_size: 0,", method: method)
+    let run = try MemoryRun(inputs)
+    let check = try DryRun(
+      run.settings, recipe: run.settings.recipe, runFolder: inputs.folder + "/check",
+      log: Logger(label: "test"))
+    defer { check.close() }
+    return try #require(try check.read().plan).requests
+  }
+
+  @Test("counts the new instructions of later iterations, and judgments in both orders")
+  func laterRequests() throws {
+    #expect(
+      try requests("iterations: 3, min_new_instructions: 50, preset: small-teacher")
+        == [.teacher: 200, .judge: 96 + 2 * (100 + 150 + 20), .augmentor: 100])
+    #expect(
+      try requests("iterations: 3, preset: paper")
+        == [.teacher: 300, .judge: 96 + 2 * (100 + 200 + 30), .augmentor: 200])
+  }
+
+  @Test("counts one request to the augmentor for each list")
+  func lists() throws {
+    #expect(try requests("iterations: 4, scores: agreement") == [.teacher: 400, .augmentor: 75])
+  }
+
+  @Test("plans no more requests than the limit", arguments: [1, 3], MethodPreset.allCases)
+  func limit(iterations: Int, preset: MethodPreset) throws {
+    let method = "iterations: \(iterations), preset: \(preset.rawValue), max_teacher_requests: 400"
+    #expect(try (100...400).contains(requests(method).values.reduce(0, +)))
+  }
+
+  @Test("does not overflow with the largest values that the settings allow")
+  func large() throws {
+    #expect(try requests("iterations: 1000, min_new_instructions: 10000000").count == 3)
   }
 
   @Test("accepts the real datasets", .needs(.data))

@@ -1,0 +1,42 @@
+import ComdCoordinatorRuntime
+import ComdDistillation
+import ComdDomain
+import ComdSettings
+import ComdStore
+import ComdTasks
+
+extension TaskRecipe {
+  func plan(_ inputs: PlanInputs) throws -> RecipePlan? {
+    let preparation = inputs.preparation
+    let planner = TaskPlanner(task, preparation)
+    let planned: TaskPlan
+    if try preparation.store.hasFixedInputs() {
+      planned = try preparation.store.requiredTaskPlan()
+      if preparation.fileDigests.isWhole {
+        try preparation.checkImages()
+      } else {
+        planner.hashImages(of: planned)
+      }
+    } else {
+      planned = try planner.plan(for: inputs.models)
+    }
+
+    let split = planned.split
+    let selected = (split.perIteration ?? 0) * (settings.method.iterations - 1)
+    let images = split.training + (split.candidates ?? []).prefix(max(0, selected))
+    let instructions = images.numbered(after: 0, iteration: 1).map(task.definition.instruction)
+    let validation = planned.validation(of: task.definition).images.map { image in
+      InstructionDraft(
+        images: [image], text: task.definition.prompt, type: .conversation,
+        lineage: .imported(record: "", turn: 0))
+    }
+    return RecipePlan(
+      pool: ImportedPool(
+        instructions: instructions, validation: validation, records: split.images,
+        skipped: planner.skipped),
+      file: settings.data.images, firstIteration: Array(instructions.prefix(split.training.count)),
+      sample: .images(split),
+      forecast: try? TaskForecast(settings, split, preparation.taskParameters).phases(),
+      requests: [.teacher: split.requests])
+  }
+}
