@@ -1,194 +1,342 @@
 # Config of a distillation run: comd run --config cluster.yaml --dir RUN
-# Relative paths start at this file's folder. Commented-out keys are optional. Hyperparameters
-# default to the paper's values (section 4.1.3), unless a comment says otherwise.
+# Relative paths start at this file's folder. A key that is commented out has its default,
+# which is the same as without a config file. Flags and --set KEY=VALUE override any key.
+# The judge and the augmentor have the same keys as the teacher.
 
-run: comd                    # a name made of letters, digits, '.', '_' and '-'
+# The run's name in the status and in reports. Default: the name of the run's folder.
+# run:
 
-# The coordinator's addresses. Port 0 picks a free port; `dashboard: none` disables it.
-# control carries jobs and heartbeats, bulk carries files.
-coordinator:
-  control: tcp://*:7700
-  bulk: tcp://*:7701
-  dashboard: 127.0.0.1:7780
-
-# path: a Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
-# chat_template: own (the model's own template), or a built-in one:
-#   vicuna_v1, vicuna_v1_stop, chatml, llama_2, plain. A model without a template falls back to
-#   chatml if it has those special tokens, otherwise to vicuna_v1 (student: vicuna_v1_stop).
-# precision: auto (the fastest of about equal accuracy on the coordinator's CPU; a run keeps
-#   its first choice), f32, bf16, or, except for the student, w8a8 or int8: docs/generation.md.
-# resolution: the longer side of the images in pixels, original (the default), or auto (1,024
-#   for the teacher, and chosen by measurement for the student).
-#
-# The teacher also acts as the judge and as the augmentor (which generates new instructions),
-# unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):
-#   teacher: { endpoint: "http://gpu-box:8000/v1", model: NAME, api_key: env:TEACHER_KEY }
-#   judge: { path: models/judge, chat_template: chatml }
 models:
-  teacher: { path: models/teacher, chat_template: own, precision: auto }
-  student: { path: models/student, chat_template: own, precision: auto }
+  # The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL. With `human`,
+  # you choose the classes yourself, in the browser.
+  teacher:
+    # A Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
+    path: models/teacher
+    # The model's own template, or a built-in one. A model without a template falls back to chatml
+    # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
+    # chat_template: own
+    # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
+    # run keeps its first choice. See docs/generation.md. One of: auto, f32, bf16, int8, w8a8.
+    # precision: auto
+    # Downscale this model's images to at most this many pixels on the longer side, or keep the
+    # `original` size. With auto, that is 512 if the answers are classes, and otherwise 1024.
+    # Default: auto; original for a local model with the preset paper.
+    # resolution:
+    # The URL of an OpenAI-compatible endpoint, instead of a path. See docs/endpoints.md.
+    # endpoint:
+    # The endpoint's API key, as env:NAME or file:PATH.
+    # api_key:
+    # The model's name at the endpoint. Default: the endpoint's only model.
+    # model:
+    # The endpoint's prices for a million input and output tokens.
+    # price:
+    # Extra fields for each request, such as '{"service_tier": "flex"}'; null removes one.
+    # extra_body: {}
+    # The maximum number of concurrent requests.
+    # max_concurrency: 512
+  # The student: a model folder, GGUF file or Hub model ID. A vision encoder, which may be
+  # written MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the answers are
+  # classes, comd compares several classifiers; otherwise it takes
+  # HuggingFaceTB/SmolVLM-256M-Instruct.
+  # student:
+    # Makes the student a classifier, for which comd compares these vision encoders. See
+    # docs/classifier.md. Default: auto, if no student is named and the answers are classes.
+    # encoder:
+    # A Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
+    # path: "HuggingFaceTB/SmolVLM-256M-Instruct"
+    # The model's own template, or a built-in one. A model without a template falls back to chatml
+    # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
+    # chat_template: own
+    # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
+    # run keeps its first choice. See docs/generation.md. One of: auto, f32, bf16.
+    # precision: auto
+    # The longer side of the student's images, or `original`. With auto, comd measures which
+    # resolution the student needs. With task.prompt, 512:padded pads the images instead of
+    # stretching them, and 1024:trimmed crops their blank margins. Default: auto; original with
+    # the preset paper.
+    # resolution: auto
+  # The model that scores answers, if it is not the teacher.
+  # judge:
+  # The model that writes new instructions, if it is not the teacher.
+  # augmentor:
 
 data:
-  instructions: data/instructions.json   # LLaVA JSON, messages, or prompt and completion
+  # The folder of images. Its subfolders are included.
   images: data/images
-  captions: data/captions.json           # for pretraining and new instructions
-  # conversations: data/conversations.json  # pretrain on these instead of captions
-  # max_instructions: 1000              # use a seeded random sample of this size
-  # max_captions: 10000
-  # The validation set, for the verdict and early stopping. Default: a fifth of the
-  # instructions, up to 200; of over 4,000, a twentieth, up to 500; none for fewer than 50.
-  # validation_size: 300
-  # If the instructions file does not exist, the teacher generates this many for each image.
-  # instructions_per_image: 3
+  # Example questions, as a JSON Lines file with the fields `image` and `question`, or in
+  # another format of docs/data.md, such as LLaVA's. Default: questions.json in the run's
+  # folder.
+  # instructions:
+  # How many questions the teacher writes per image, if there is no file of instructions.
+  # Default: 3 without data.instructions.
+  # instructions_per_image:
+  # Captioned images, for projector pretraining and for new instructions.
+  # captions:
+  # Conversations in LLaVA's format, for projector pretraining instead of captions.
+  # conversations:
+  # Use only a seeded random sample of this many instructions.
+  # max_instructions:
+  # Use only a seeded random sample of this many captions.
+  # max_captions:
+  # How many images or instructions are held out for validation. With task.prompt, the default
+  # is a quarter of the images, up to 200; above 2,000 images, it is a tenth, up to 1,000. For
+  # instructions, see docs/reference/open-ended.md. A classifier of `comd label` has no
+  # validation set by default.
+  # validation_size:
   # Abort if more than this fraction of the records, and more than 10, are invalid.
-  max_invalid_fraction: 0.01
-  # encoding: windows-1252              # for files that are neither UTF-8 nor UTF-16
-  # image_roots: [/data/images]         # folders in which absolute image paths are allowed
+  # max_invalid_fraction: 0.01
+  # The encoding of files that are neither UTF-8 nor UTF-16. One of: utf-8, utf-16, latin-1,
+  # windows-1252, shift_jis, gb18030, euc-kr, big5.
+  # encoding: utf-8
+  # Further folders in which the absolute image paths of a dataset may lie.
+  # image_roots: []
 
-# One prompt for every image, instead of instructions (docs/tasks.md). It has its own defaults:
-# keep only models.teacher and data.images of this file. For classes, the student is then a
-# classifier, `student: { encoder: auto }`: docs/classifier.md.
-# task:
-#   prompt: Which material is this?
-#   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
-#   descriptions: {metal: a tin can}    # for a classifier, where a class name says little
-#   labels: labels.csv                  # human labels for some of the images
-#   max_teacher_requests: 1000
-#   agreement: 0.95                     # set by `comd label`: docs/labeling.md
-#   target: 0.9                         # the agreement at which the student is good enough
-#   group_by: auto                      # what stays on one side of the split; folder, none
-#   calibration: true                   # correct the teacher's bias toward some choices
-#   resolution: auto                    # of the student: original, pixels, or as in 512:padded
-#   teacher_resolution: auto            # of a local teacher: original, or pixels
-#   pixel_range: auto                   # of 16-bit images, such as 0-4095: docs/pixels.md
-#   alpha: auto                         # blend if it is transparency, or ignore
-#   allow_blank_images: false           # start even if most images are blank
+task:
+  # The prompt that is asked about every image.
+  # prompt:
+  # The allowed answers, as a line of CSV: 'sand,water,"snow, ice"'.
+  # choices:
+  # A JSON Schema that every answer must match.
+  # schema:
+  # Human labels for some images: CSV, JSON Lines, or a folder of class folders.
+  # labels: []
+  # The agreement with the teacher at which a task's student is good enough. Changing it on a
+  # finished run only recomputes the verdict.
+  # target: 0.9
+  # How to group related images, to prevent leakage between training and validation: by
+  # near-duplicates and video frames (auto), by subfolder (folder), or not at all (none). One
+  # of: auto, folder, none.
+  # group_by: auto
+  # Whether to correct the teacher's bias toward some choices, using its logprobs.
+  # calibration: true
+  # The range of 16-bit pixel values to scale to 0-255, such as 0-4095. With auto, it is the
+  # student's range, or is measured on the images.
+  # pixel_range: auto
+  # Whether an alpha channel is transparency (blend), or a band such as infrared (ignore). With
+  # auto, the rule is the student's, or is measured on the images. One of: auto, blend, ignore.
+  # alpha: auto
+  # Whether to ask the teacher even if most images are blank.
+  # allow_blank_images: false
+  # For a classifier: what a class looks like, if its name says little, as in 'PET=a plastic
+  # bottle'. For a schema, a class is 'field: value'. The teacher does not see the text.
+  # descriptions: {}
 
 method:
-  iterations: 4
-  # paper follows the paper's method (docs/paper.md); small-teacher has prompts for a teacher of
-  # under 1B. Keys that are set below override the preset.
-  # preset: paper
-  # The augmentor writes new instructions mostly from those that the student fails at. This
-  # selects the paper's rule instead: judge all instructions, and augment the difficult ones, as
-  # many easy ones, and at least this many in total.
-  # min_new_instructions: 6000
-  # A limit on the requests of the whole run. If there are more instructions, each iteration
-  # selects some: at random, or those on which the student is least sure. See docs/selection.md.
-  # max_teacher_requests: 5000          # to teacher, judge and augmentor together
-  # selection: margin                   # default: random
-  # candidates_per_answer: 8            # that the student scores for each one that is selected
+  # `paper` has the method and the hyperparameters of the paper, which are meant for a 7B
+  # student, and no request limit. `small-teacher` has prompts for a teacher of under a billion
+  # parameters. One of: standard, paper, small-teacher.
+  preset: paper
+  # The request limit of the whole run, including previews, retries and reruns, or `none`. With
+  # 0, a task uses only the answers of --results-from. Default: 1000 with task.prompt, otherwise
+  # 2000; none for `comd label`; none with the preset paper.
+  # max_teacher_requests:
+  # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
+  # the competitive loop, in which the student's failures decide what is asked next. Default: 1;
+  # 4 for a classifier with at least 1000 requests and 4 images per request; in `comd label`, a
+  # classifier continues as long as that saves requests; 4 with the preset paper.
+  # iterations:
+  # How later iterations choose what the teacher answers: at random, or where the student is
+  # least sure (margin). One of: random, margin. Default: margin if comd chooses several
+  # iterations for a classifier, otherwise random.
+  # selection:
+  # How many candidates the student scores for each selected one. See docs/selection.md.
+  # candidates_per_answer:
+  # The seed of the split, of training and of sampling.
+  # seed: 1
+  # The sampling temperature.
+  # temperature: 0.5
+  # Whether each user message of a record is asked after the record's earlier turns (context),
+  # or alone (split). One of: context, split. Default: context; split with the preset paper.
+  # turns: context
+  # With `references`, the student is trained on the answers in the file of instructions, and
+  # the teacher answers only the rest. With `teacher`, those answers serve only for evaluation.
+  # One of: teacher, references.
+  # answers: teacher
+  # How answers are scored: from the judge's logprobs (expected), from its reply (written), by
+  # its pairwise preference, or by word overlap without a judge (agreement). If this is unset,
+  # short answers are compared directly, and long ones get expected scores. See docs/judging.md.
+  # One of: expected, preference, written, agreement. Default: expected with models.judge.
+  # scores:
   # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
-  # this threshold (eq. 6).
-  threshold: 0.33
-  # duplicates: rouge-l   # as in the paper; content-words keeps short questions that differ
-  temperature: 0.5      # sampling temperature
-  # expected (from the judge's logprobs), written (parsed from its reply), preference
-  # (pairwise), or agreement (word overlap, no judge): docs/judging.md. If you set this key or
-  # name a judge, short answers are judged too, instead of being compared directly.
-  # scores: expected
-  check_judge: true     # use agreement instead of a judge that is no better than chance
-  # judge_attempts: 3   # to get a parsable reply; 1 under a limit
-  # context: each user message of a record is asked after the record's earlier turns. split
-  # (paper): it is asked alone.
-  turns: context
-  # teacher: the answers in the instructions file serve only for evaluation. references: the
-  # student is trained on them, and the teacher answers the rest.
-  answers: teacher
-  seed: 1
-
-# Filters between the teacher's answers and the training data; false disables one. The report
-# counts what each one skipped.
-filters:
-  repetition: 0.5   # skip if more than this fraction of an answer repeats itself
-  refusal: true   # skip answers such as "I can't help with that"
-  truncated: false   # skip answers that reached max_new_tokens.answer
-  confidence: false   # skip if the least likely token's probability is below this
-  # command: python3 filter.py   # JSON Lines in and out: docs/data.md
-
-# Maximum number of generated tokens, by the kind of output.
-max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
-
-# Projector pretraining. The same keys apply to finetune (docs/training.md).
-# min_steps: raises num_train_epochs, up to 5, until training has this many steps.
-# max_grad_norm: 0 disables gradient clipping.
-# trainable: projector, projector-and-language, vision-and-projector, or all.
-# virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results
-#   do not depend on the number of workers. Use at least the largest number of workers.
-# optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker; 0 keeps a
-#   copy on every worker.
-# gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
-# gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
-pretrain:
-  batch_size: 16
-  learning_rate: 0.002
-  warmup_ratio: 0.03
-  num_train_epochs: 1
-  weight_decay: 0.0
-  betas: [0.9, 0.999]
-  adam_epsilon: 1e-08
-  max_grad_norm: 1.0
-  trainable: projector
-  virtual_ranks: 16
-  save_steps: 50
-  optimizer_replicas: 2
-  gradient_checkpointing: false
-  gradient_dtype: f32
-
-# Fine-tuning in each iteration. With lora, LoRA adapters are trained instead of the language
-# model's weights and merged at the end; this requires trainable: projector-and-language.
-finetune:
-  batch_size: 16
-  learning_rate: 2e-05
-  warmup_ratio: 0.03
-  num_train_epochs: 1
-  weight_decay: 0.0
-  betas: [0.9, 0.999]
-  adam_epsilon: 1e-08
-  max_grad_norm: 1.0
-  trainable: projector-and-language
-  virtual_ranks: 16
-  save_steps: 50
-  optimizer_replicas: 2
-  gradient_checkpointing: false
-  gradient_dtype: f32
-  # lora: { r: 16, lora_alpha: 32.0,
-  #         target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj] }
+  # this threshold (eq. 6 of the paper).
+  # threshold: 0.33
+  # Whether to test the judge, and to use agreement if it is no better than chance.
+  # check_judge: true
+  # How often the judge is asked until its reply can be parsed. Default: 1 under a request
+  # limit, otherwise 3.
+  # judge_attempts:
+  # Turns on the paper's rule: judge all instructions, and augment the difficult ones, as many
+  # easy ones, and at least this many in total. Default: unset; 0 with the preset paper.
+  # min_new_instructions:
+  # How near-duplicates of existing instructions are recognized. Unlike rouge-l, content-words
+  # keeps short questions that differ in one word. One of: content-words, rouge-l. Default:
+  # content-words; rouge-l with the preset paper.
+  # duplicates: content-words
 
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, augmentor_list.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the
-# first five, {image} marks the image's position. Put static text first: it is served from the
-# prefix cache.
-# prompts: prompts
+# augmentor.txt, augmentor_list.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In
+# the first five, {image} marks the image's position. Put static text first: it is served from
+# the prefix cache.
+# prompts:
 
-# External commands that workers run for inference or fine-tuning, instead of the built-in
-# engine: docs/endpoints.md.
-# engine:
-#   serve: "vllm serve {model} --port {port}"
-#   train: "torchrun train.py --model {model} --data {data} --out {out}"
+# Benchmarks that are evaluated after projector pretraining and after every iteration, as in
+# [{name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5}]. The last two fields
+# are optional. The name is one of: scienceqa, seed-bench, llava, shapes, exact-match, table
+# (a VLMEvalKit .tsv).
+# evaluate: []
 
-# The most that the endpoints may cost in total, computed from each model's `price`.
-# budget: 20
+engine:
+  # A command that workers run for inference instead of the built-in engine, such as "vllm serve
+  # {model} --port {port}". See docs/endpoints.md.
+  # serve:
+  # A command that a worker runs for fine-tuning instead of the built-in engine, such as
+  # "torchrun train.py --model {model} --data {data} --out {out}".
+  # train:
+
+filters:
+  # A filter for the teacher's answers: skip if more than this fraction of an answer repeats
+  # itself.
+  # repetition: 0.5
+  # A filter for the teacher's answers: skip answers such as "I can't help with that".
+  # refusal: true
+  # A filter for the teacher's answers: skip answers that reached max_new_tokens.answer.
+  # truncated: false
+  # A filter for the teacher's answers: skip if the least likely token's probability is below
+  # this.
+  # confidence: false
+  # Your own filter, which reads and writes JSON Lines. See docs/data.md.
+  # command:
+
+max_new_tokens:
+  # The maximum number of tokens in an answer. Default: 256 with task.prompt, otherwise 512.
+  # answer:
+  # The maximum number of tokens in a reply of the judge.
+  # judge: 256
+  # The maximum number of tokens in a new instruction.
+  # instruction: 128
+
+pretrain:
+  # The weights that are trained. One of: projector, projector-and-language, all,
+  # vision-and-projector.
+  # trainable: projector
+  # The number of samples in a step, over all workers.
+  # batch_size: 16
+  # The peak learning rate.
+  # learning_rate: 0.002
+  # The fraction of the steps over which the learning rate rises. Cosine decay follows.
+  # warmup_ratio: 0.03
+  # The number of passes over the training data.
+  # num_train_epochs: 1
+  # Raises the number of epochs, up to 5, until training has this many steps. Default: 150 for a
+  # task, unless the epochs are given.
+  # min_steps:
+  # AdamW's weight decay.
+  # weight_decay: 0.0
+  # AdamW's decay rates of the two moments.
+  # betas: [0.9, 0.999]
+  # AdamW's epsilon.
+  # adam_epsilon: 1e-08
+  # The norm at which gradients are clipped; 0 disables clipping.
+  # max_grad_norm: 1.0
+  # The number of data-parallel shards of each batch. It is fixed, so that results do not depend
+  # on the number of workers. Use at least the largest number of workers.
+  # virtual_ranks: 16
+  # The number of steps between two checkpoints.
+  # save_steps: 50
+  # The number of copies of each optimizer shard. With 2, training survives the loss of a
+  # worker; 0 keeps a copy on every worker.
+  # optimizer_replicas: 2
+  # Saves memory, and takes a third longer. The results are bit-identical.
+  # gradient_checkpointing: false
+  # For slow networks, bf16 rounds the gradients and halves their traffic. One of: f32, bf16.
+  # gradient_dtype: f32
+
+finetune:
+  # Whether LoRA adapters are trained instead of the language model's weights, and merged at the
+  # end. A mapping with any of the next three keys means true. Default: true for a student of at
+  # least 100 million parameters, unless finetune.trainable or engine.train rules it out; false
+  # with the preset paper.
+  # lora:
+    # The rank of the adapters.
+    # r: 16
+    # The adapters' output is scaled by lora_alpha / r.
+    # lora_alpha: 32.0
+    # The layers that get adapters, in every block of the language model.
+    # target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj]
+  # With LoRA, the learning rate of the projector. Default: 1e-4 for a task, otherwise the
+  # learning rate.
+  # projector_learning_rate:
+  # The weights that are trained. One of: projector, projector-and-language, all,
+  # vision-and-projector.
+  # trainable: projector-and-language
+  # The number of samples in a step, over all workers. Default: 8 for a task; otherwise 4 under
+  # a limit below 10000 requests, or else 16; 16 with the preset paper.
+  # batch_size:
+  # The peak learning rate. Default: with LoRA, 1e-3 for a task and 5e-4 for instructions;
+  # without LoRA, 5e-5 and 2e-5. A task's student that is too small for LoRA keeps 1e-3; 2e-05
+  # with the preset paper.
+  # learning_rate:
+  # The fraction of the steps over which the learning rate rises. Cosine decay follows. Default:
+  # 0.05 for a task or with LoRA, otherwise 0.03; 0.03 with the preset paper.
+  # warmup_ratio:
+  # The number of passes over the training data. Default: 2 for one iteration on instructions
+  # under a limit below 10000 requests, otherwise 1; 1 with the preset paper.
+  # num_train_epochs:
+  # Raises the number of epochs, up to 5, until training has this many steps. Default: unless
+  # the epochs are given, 150 for a task, and otherwise 15 under a limit below 10000 requests; 0
+  # with the preset paper.
+  # min_steps:
+  # AdamW's weight decay.
+  # weight_decay: 0.0
+  # AdamW's decay rates of the two moments.
+  # betas: [0.9, 0.999]
+  # AdamW's epsilon.
+  # adam_epsilon: 1e-08
+  # The norm at which gradients are clipped; 0 disables clipping.
+  # max_grad_norm: 1.0
+  # The number of data-parallel shards of each batch. It is fixed, so that results do not depend
+  # on the number of workers. Use at least the largest number of workers. Default: 4 for a task;
+  # otherwise 2 under a limit below 10000 requests, or else 16; 16 with the preset paper.
+  # virtual_ranks:
+  # The number of steps between two checkpoints.
+  # save_steps: 50
+  # The number of copies of each optimizer shard. With 2, training survives the loss of a
+  # worker; 0 keeps a copy on every worker.
+  # optimizer_replicas: 2
+  # Saves memory, and takes a third longer. The results are bit-identical.
+  # gradient_checkpointing: false
+  # For slow networks, bf16 rounds the gradients and halves their traffic. One of: f32, bf16.
+  # gradient_dtype: f32
+  # Whether training stops when the validation loss no longer falls. Default: true without
+  # engine.train.
+  # early_stopping:
+  # Whether to save the student in bf16, if that does not change its answers.
+  # save_bf16: true
+
+# The spending limit for endpoints, over all reruns. It needs models.teacher.price.
+# budget:
 
 # The fraction of answers and training steps that a second worker recomputes, to detect silent
 # data corruption. A faulty worker is reported and excluded. 0 disables the check.
-verify: 1 %
+# verify: 1 %
 
-# Failure detection.
-# suspect_after: a worker that is silent for this long gets no new jobs.
-# gone_after: after this much silence, its jobs are reassigned. The timeout is extended for a
-#   worker that has timed out and come back. If the connection closes, it is 500ms.
-# lease: a job is reassigned unless its worker renews the lease within this time.
-# first_step: the timeout of the first step of a training run.
+coordinator:
+  # The address for jobs and heartbeats. Port 0 picks a free port.
+  # control: "tcp://*:7700"
+  # The address for files.
+  # bulk: "tcp://*:7701"
+  # The address of the dashboard; `none` disables it.
+  # dashboard: "127.0.0.1:7780"
+
 timing:
-  heartbeat: 500ms
-  suspect_after: 1500ms
-  gone_after: 2500ms
-  lease: 12s
-  first_step: 5m
-
-# Benchmarks, evaluated after projector pretraining and after every iteration.
-# name: scienceqa, seed-bench, llava, shapes, exact-match, table (a VLMEvalKit .tsv)
-evaluate: []
-# evaluate:
-#   - { name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5 }
+  # The time between two heartbeats of a worker.
+  # heartbeat: 500ms
+  # A worker that is silent for this long gets no new jobs.
+  # suspect_after: 1500ms
+  # After this much silence, a worker's jobs are reassigned. The timeout is extended for a
+  # worker that has timed out and come back. If the connection closes, it is 500ms.
+  # gone_after: 2500ms
+  # A job is reassigned unless its worker renews the lease within this time.
+  # lease: 12s
+  # The timeout of the first step of a training run.
+  # first_step: 5m

@@ -94,7 +94,9 @@ def write_settings(chosen, folder):
                     "bulk": "tcp://127.0.0.1:0",
                     "dashboard": "none",
                 },
-                "models": models,
+                "models": {
+                    role: model | {"resolution": "original"} for role, model in models.items()
+                },
                 "data": {
                     "instructions": "questions.json",
                     "images": str(data),
@@ -103,10 +105,12 @@ def write_settings(chosen, folder):
                 # The peers replay single requests, and judge every answer.
                 "method": {
                     "iterations": 2,
+                    "max_teacher_requests": "none",
                     "preset": "small-teacher",
                     "scores": "expected",
                 },
                 "max_new_tokens": {"answer": 128, "instruction": 64},
+                "finetune": {"lora": False},
                 "verify": 0,
             }
         )

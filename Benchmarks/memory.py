@@ -48,9 +48,9 @@ def measured(comd, model, finetune, workers, folder):
                 },
                 "data": {"instructions": "questions.json", "images": "."},
                 "prompts": ".",
-                "method": {"iterations": 1, "scores": "agreement"},
+                "method": {"iterations": 1, "scores": "agreement", "max_teacher_requests": "none"},
                 "max_new_tokens": {"answer": 2, "instruction": 2},
-                "finetune": {"num_train_epochs": 2} | finetune,
+                "finetune": {"num_train_epochs": 2, "lora": False} | finetune,
             }
         )
     )
@@ -142,14 +142,14 @@ def measured_vlm(comd, model, image, finetune, folder):
                 },
                 "models": {
                     "teacher": {"path": str(TOP / "Tests/Fixtures/Transformer/smolvlm")},
-                    "student": {"path": model},
+                    "student": {"path": model, "resolution": "original"},
                 },
                 "data": {"instructions": "questions.json", "images": str(image.parent)},
                 "prompts": ".",
                 "verify": 0,
-                "method": {"iterations": 1, "scores": "agreement"},
+                "method": {"iterations": 1, "scores": "agreement", "max_teacher_requests": "none"},
                 "max_new_tokens": {"answer": 4, "instruction": 2},
-                "finetune": {"num_train_epochs": 1000} | finetune,
+                "finetune": {"num_train_epochs": 1000, "lora": False} | finetune,
             }
         )
     )

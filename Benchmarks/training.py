@@ -109,7 +109,7 @@ models:
   student: {{ {models} }}
 data:
   {datasets}
-method: {{ iterations: 0 }}
+method: {{ iterations: 0, max_teacher_requests: none }}
 pretrain: {{ {recipe} }}
 """)
         self.init(workers=64)

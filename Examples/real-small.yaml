@@ -5,16 +5,17 @@
 run: real-small
 coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
 models:
-  teacher: { path: ../models/real-small/teacher, chat_template: chatml }
-  student: { path: ../models/real-small/student, chat_template: chatml }
+  teacher: { path: ../models/real-small/teacher, chat_template: chatml, resolution: original }
+  student: { path: ../models/real-small/student, chat_template: chatml, resolution: original }
 data:
   instructions: ../models/real-small/data/instructions.json   # ScienceQA questions with images
   images: ../models/real-small/data/images
   captions: ../models/real-small/data/captions.json           # Flickr8k
   max_instructions: 64
   max_captions: 256
-method: { preset: small-teacher, iterations: 1, judge_attempts: 2, seed: 1 }
+method: { preset: small-teacher, iterations: 1, judge_attempts: 2,
+          max_teacher_requests: none, seed: 1 }
 max_new_tokens: { answer: 48, judge: 48, instruction: 48 }
 pretrain: { batch_size: 16, learning_rate: 2e-3, virtual_ranks: 8, save_steps: 8 }
-finetune: { batch_size: 16, learning_rate: 2e-5, virtual_ranks: 8, save_steps: 4 }
+finetune: { batch_size: 16, learning_rate: 2e-5, virtual_ranks: 8, save_steps: 4, lora: false }
 evaluate: [ { name: exact-match, path: ../models/real-small/data/evaluation.jsonl, limit: 32 } ]

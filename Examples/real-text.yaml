@@ -15,7 +15,8 @@ data:
   max_instructions: 500                              # the full dataset takes about a day
 prompts: real-text/prompts
 # A judge this small is better at pairwise comparison than at scoring: see docs/judging.md.
-method: { iterations: 2, scores: preference, seed: 1 }
+method: { iterations: 2, scores: preference,
+          max_teacher_requests: none, seed: 1 }
 max_new_tokens: { answer: 16, judge: 16, instruction: 160 }
-finetune: { batch_size: 16, learning_rate: 1e-4, num_train_epochs: 3, virtual_ranks: 8, save_steps: 20 }
+finetune: { batch_size: 16, learning_rate: 1e-4, num_train_epochs: 3, virtual_ranks: 8, save_steps: 20, lora: false }
 evaluate: [ { name: scienceqa, path: ../models/real-text/data/test.jsonl, temperature: 0 } ]

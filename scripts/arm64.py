@@ -99,7 +99,7 @@ data: {{ images: {data}/photos }}
 task:
   prompt: what covers the ground ?
   choices: [sand, water, grass, stars]
-  max_teacher_requests: 220
+method: {{ max_teacher_requests: 220 }}
 finetune: {{ batch_size: 16, virtual_ranks: 16, learning_rate: 1e-3, num_train_epochs: 2 }}
 timing: {{ suspect_after: 20s, gone_after: 30s, lease: 60s }}
 """

@@ -61,7 +61,8 @@ SETTINGS = """\
 run: damage
 coordinator: {{ control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }}
 prompts: prompts
-method: {{ iterations: 1, turns: split, seed: 1, judge_attempts: 1, scores: expected }}
+method: {{ iterations: 1, turns: split, seed: 1, judge_attempts: 1, scores: expected,
+          max_teacher_requests: none }}
 max_new_tokens: {{ answer: 12, judge: 8, instruction: 24 }}
 pretrain: {{ batch_size: 4, learning_rate: 2e-3, virtual_ranks: 2 }}
 finetune: {{ batch_size: 4, learning_rate: 5e-4, virtual_ranks: 2 }}

@@ -38,7 +38,7 @@ INSTRUCTIONS = [
 # Appended to an example's config to shorten the run.
 SHORT = """
 coordinator: {{ dashboard: none }}
-method: {{ iterations: 1, turns: split, seed: 1, scores: {scores} }}
+method: {{ iterations: 1, turns: split, seed: 1, scores: {scores}, max_teacher_requests: none }}
 max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
 """
 ENDPOINT = """
@@ -47,7 +47,7 @@ models:
   teacher: {{ endpoint: "http://127.0.0.1:{port}/v1", model: teacher }}
   student: {{ path: ../../models/student, chat_template: chatml }}
 data: {{ instructions: ../../data/instructions.json, images: ../../data/images }}
-finetune: {{ batch_size: 16, learning_rate: 2e-5 }}
+finetune: {{ batch_size: 16, learning_rate: 2e-5, lora: false }}
 """
 
 
@@ -66,6 +66,7 @@ def begin(run, options, settings, scores="preference"):
     for place, here in places.items():
         settings = settings.replace(f"../../{place}", str(here))
     settings = re.sub(r"batch_size: \d+", "batch_size: 2, virtual_ranks: 2", settings)
+    settings = re.sub(r"(?m)^method: .*\n", "", settings)
     run.config.write_text(settings + SHORT.format(scores=scores))
     run.start_local(1, cwd=TOP)
 

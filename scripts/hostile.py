@@ -45,7 +45,8 @@ models:
   student: {{ path: {models}/student, chat_template: plain }}
 data: {{ instructions: data/instructions.json, images: data/images, captions: data/captions.json }}
 prompts: {prompts}
-method: {{ iterations: 1, turns: split, seed: 1, judge_attempts: 1, scores: expected }}
+method: {{ iterations: 1, turns: split, seed: 1, judge_attempts: 1, scores: expected,
+          max_teacher_requests: none }}
 max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
 pretrain:
   batch_size: 4

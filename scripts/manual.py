@@ -15,6 +15,7 @@ ENVIRONMENT = {
     "COMD_LOG": "The minimum log level: trace, debug, info (the default), "
     "notice, warning, error or critical.",
     "COMD_LOG_FORMAT": "Set to json to write each line of standard error as a JSON object.",
+    "COMD_OPTION_NAMES": "How errors name settings: flag (the default), key or python.",
     "COMD_ALLOW_MODEL_CHANGE": "Set to 1 if an endpoint reports several names for one model.",
     "COMD_MATMUL": "The matmul backend: native (the default) or openblas. "
     "On CPUs for which comd has no SIMD kernels, openblas is the default if it is "

@@ -37,6 +37,7 @@ models:
   student: {{ path: {models}/student, chat_template: plain }}
 data: {{ instructions: {data}/instructions.jsonl, images: {data}/images, validation_size: 0 }}
 prompts: {prompts}
+method: {{ iterations: 4, max_teacher_requests: none }}
 max_new_tokens: {{ answer: 16, judge: 8, instruction: 32 }}
 # These workers send no heartbeats while they wait for the first job.
 timing: {{ suspect_after: 500s, gone_after: 600s }}

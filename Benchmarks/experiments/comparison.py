@@ -30,9 +30,10 @@ RESULTS = HERE / "comparison.jsonl"
 # On all receipts, TRL would take hours on two cores.
 RECEIPTS = {"training": 48, "validation": 8, "test": 40}
 RECEIPTS_CONFIG = """\
-models: {{ teacher: {{ endpoint: "{url}", model: labels, resolution: original }} }}
+models: {{ teacher: {{ endpoint: "{url}", model: labels, resolution: original }},
+          student: {{ resolution: 1024 }} }}
 data: {{ images: train, validation_size: {validation} }}
-task: {{ prompt: {prompt}, schema: schema.json, resolution: 1024 }}
+task: {{ prompt: {prompt}, schema: schema.json }}
 finetune: {{ num_train_epochs: 2, batch_size: 4, early_stopping: false }}
 """
 

@@ -85,11 +85,14 @@ class Task(classifier.Task):
 
     def config(self, arm, url):
         _, validation, resolution = TASKS[self.name]
-        task = {"prompt": self.definition["prompt"], "resolution": resolution, "group_by": "none"}
+        task = {"prompt": self.definition["prompt"], "group_by": "none"}
         if "--schema" in self.options():  # writes the file
             task["schema"] = "schema.json"
         return {
-            "models": {"teacher": {"endpoint": url, "model": "labels", "resolution": "original"}},
+            "models": {
+                "teacher": {"endpoint": url, "model": "labels", "resolution": "original"},
+                "student": {"resolution": resolution},
+            },
             "data": {"images": f"{arm}-images", "validation_size": validation},
             "task": task,
             "finetune": {"num_train_epochs": 1, "batch_size": 4} | ARMS[arm],

@@ -54,7 +54,11 @@ SHAPES = {
     "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
 }
 # The defaults of comd 1.0, under which trials.jsonl was begun.
-RECORDED_DEFAULTS = {"method.turns": "split", "filters": {"repetition": False}}
+RECORDED_DEFAULTS = {
+    "method.turns": "split",
+    "method.max_teacher_requests": "none",
+    "filters": {"repetition": False},
+}
 # trials.jsonl records and hashes settings under their comd 1.0 names.
 RECORDED_NAMES = {
     "batch_size": "batch",

@@ -14,8 +14,6 @@ import datetime
 import json
 import pathlib
 
-import yaml
-
 import benchmarks
 import summary
 import text_only
@@ -26,10 +24,26 @@ import workbench
 # tokens as the two epochs of plain distillation.
 # Plain distillation is the default. The others are given the resolution that it measures.
 ONE_TILE = ["--resolution", workbench.RESOLUTION]
+# The paper's method gets the limit and the fine-tuning of the loop, instead of those of its preset.
+LOOP_FINE_TUNING = {
+    "lora": True,
+    "learning_rate": 5e-4,
+    "warmup_ratio": 0.05,
+    "batch_size": 4,
+    "virtual_ranks": 2,
+    "min_steps": 15,
+}
+
+
+def fine_tuning(settings):
+    return [f"--set=finetune.{key}={json.dumps(value)}" for key, value in settings.items()]
+
+
+LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
     "plain": [],
     "loop": [*ONE_TILE, "--iterations", 3],
-    "paper": [*ONE_TILE, "--preset", "paper"],
+    "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
 SEEDS = {
     "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
@@ -47,25 +61,16 @@ def train(bench, key, name, student=None):
     Args:
         student: takes the place of the default one, at its own resolution and without a judge.
     """
-    options, changes = ARMS[key["arm"]], {}
+    options = ARMS[key["arm"]]
     if student:
         options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
-        changes = {"method": {"scores": "agreement"}}
+        options += ["--resolution", "auto", "--set=method.scores=agreement"]
     instructions = bench.work / "starting-questions.json"
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [
         *("--teacher", workbench.URL, "--images", bench.images, "--instructions", instructions),
-        *("--seed", key["seed"], *options),
+        *("--seed", key["seed"], *options, *fine_tuning(key["finetune"])),
     ]
-    if changes or key["finetune"]:
-        # A preview saves the settings that the options stand for.
-        preview = bench.run(f"{name}-preview", *options, "--preview")
-        settings = yaml.safe_load((preview / "cluster.yaml").read_text())
-        for section, values in [*changes.items(), ("finetune", key["finetune"])]:
-            settings[section] |= values
-        config = bench.work / f"{name}.yaml"
-        config.write_text(json.dumps(settings))
-        options = ["--config", config]
     return json.loads((bench.run(name, *options) / "report.json").read_text())
 
 

@@ -47,14 +47,19 @@ class Trials:
         settings = {
             "models": {
                 "teacher": {"endpoint": workbench.URL, "model": "stand-in"},
-                "student": {"path": str(student)},
+                "student": {"path": str(student), "resolution": "original"},
             },
             "data": {
                 "instructions": str(instructions),
                 "images": str(self.bench.images),
                 "validation_size": 0,
             },
-            "method": {"iterations": 1, "answers": "references", "scores": "agreement"},
+            "method": {
+                "iterations": 1,
+                "answers": "references",
+                "scores": "agreement",
+                "max_teacher_requests": "none",
+            },
             "max_new_tokens": {"answer": 12},
             "finetune": {
                 "lora": {"r": 16},

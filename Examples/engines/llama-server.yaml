@@ -6,9 +6,10 @@
 run: llama
 models:
   teacher: { path: ../../models/teacher.gguf }
-  student: { path: ../../models/student, chat_template: chatml }
+  student: { path: ../../models/student, chat_template: chatml, resolution: original }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
-finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
+method: { iterations: 4, max_teacher_requests: none }
+finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1, lora: false }
 engine:
   serve: >-
     if [ -d {model} ]; then exec comd serve {model} --port {port}; fi;

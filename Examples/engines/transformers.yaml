@@ -6,6 +6,7 @@ models:
   teacher: { path: ../../models/teacher }
   student: { path: ../../models/student }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
+method: { iterations: 4, max_teacher_requests: none }
 finetune: { batch_size: 8, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: "transformers serve {model} --port {port}"

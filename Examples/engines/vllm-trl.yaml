@@ -6,6 +6,7 @@ models:
   teacher: { path: ../../models/teacher }            # any architecture that vLLM supports
   student: { path: ../../models/student }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
+method: { iterations: 4, max_teacher_requests: none }
 finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: "vllm serve {model} --host 127.0.0.1 --port {port} --gpu-memory-utilization 0.9"

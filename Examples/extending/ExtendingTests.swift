@@ -138,7 +138,7 @@ struct ExtendingPageTests {
   @Test("changes only lines that the sources have")
   func changedLines() throws {
     let diffs = try text("docs/extending.md").matches(of: /```diff\n--- (\S+)\n([^`]*)```/)
-    #expect(diffs.count == 3)
+    #expect(diffs.count == 5)
     for diff in diffs {
       let lines = diff.2.split(separator: "\n")
       let original = lines.filter { !$0.hasPrefix("+") }.map { $0.dropFirst() + "\n" }

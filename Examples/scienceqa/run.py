@@ -39,7 +39,14 @@ ARMS = {
     "paper": {"iterations": 2, "preset": "paper", "check_judge": False, "scores": "preference"},
     "longer": {"iterations": 1, "temperature": 0},
 }
-FINETUNE = {"learning_rate": 3e-4, "lora": {"r": 16, "lora_alpha": 32}}
+FINETUNE = {
+    "learning_rate": 3e-4,
+    "lora": {"r": 16, "lora_alpha": 32},
+    "batch_size": 16,
+    "virtual_ranks": 16,
+    "warmup_ratio": 0.03,
+    "num_train_epochs": 1,
+}
 # `longer` is `plain` with three epochs instead of one, at the learning rates of a task's student.
 LONGER = {"num_train_epochs": 3, "learning_rate": 1e-3, "projector_learning_rate": 1e-4}
 # The codes of Sources/Coordinator/Store/Codes.swift.
@@ -99,7 +106,10 @@ def config(arm, chosen):
     return {
         "run": f"scienceqa-{arm}",
         "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0"},
-        "models": {"teacher": {"path": "teacher"}, "student": {"path": "untrained"}},
+        "models": {
+            "teacher": {"path": "teacher", "resolution": "original"},
+            "student": {"path": "untrained", "resolution": "original"},
+        },
         "data": {"instructions": "pool.jsonl", "images": str(chosen.data), "validation_size": 0},
         "method": ARMS[arm] | {"max_teacher_requests": chosen.requests, "seed": chosen.seed},
         "max_new_tokens": {"answer": 32, "instruction": 96},

@@ -13,7 +13,8 @@ data:
 prompts: prompts
 # Generate one new instruction for each existing one, and filter them as the paper does.
 # The questions of a Shapes record are independent of each other.
-method: { iterations: 3, min_new_instructions: 12600, turns: split, duplicates: rouge-l, seed: 1 }
+method: { iterations: 3, min_new_instructions: 12600, turns: split, duplicates: rouge-l,
+          max_teacher_requests: none, seed: 1 }
 max_new_tokens: { answer: 72, judge: 8, instruction: 32 }
 pretrain: { batch_size: 16, learning_rate: 2e-3, num_train_epochs: 1, virtual_ranks: 8, save_steps: 50 }
 # Models this small train well at 50 times the paper's learning rate.

@@ -1,11 +1,13 @@
 import ComdBlobStore
-import ComdSettings
+public import ComdSettings
 import ComdStore
 import ComdTransformer
 
 /// Why an operation failed. Each message says what happened, where, and what to do.
 public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// An option, a config file or a path cannot be used as it is.
+  /// Options or a config file have invalid values. Each problem has the key of its setting.
+  case invalidSettings(SettingsError)
+  /// Any other argument, such as a path or a model, cannot be used as it is.
   case invalidInput(String)
   /// One image got no answer, for example because it is corrupt. Other images are not affected.
   case unanswered(String)
@@ -19,6 +21,7 @@ public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
     case .invalidInput(let message), .unanswered(let message), .stopped(let message),
       .failed(let message):
       message
+    case .invalidSettings(let error): error.text(.swift)
     }
   }
 
@@ -26,21 +29,12 @@ public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
   package init(_ error: any Error) {
     switch error {
     case let error as ComdError: self = error
-    case is InputError, is SettingsError, BlobError.taken, StoreError.blob(.taken),
+    case let error as SettingsError: self = .invalidSettings(error)
+    case is InputError, BlobError.taken, StoreError.blob(.taken),
       StoreError.notPlainFile:
       self = .invalidInput("\(error)")
     case is CancellationError: self = .stopped("stopped")
     default: self = .failed("\(error)")
-    }
-  }
-
-  /// Classifies an error, and words it for a caller of the public API.
-  init(forLibrary error: any Error) {
-    switch ComdError(error) {
-    case .invalidInput(let message): self = .invalidInput(LibraryWording.translate(message))
-    case .unanswered(let message): self = .unanswered(LibraryWording.translate(message))
-    case .stopped(let message): self = .stopped(LibraryWording.translate(message))
-    case .failed(let message): self = .failed(LibraryWording.translate(message))
     }
   }
 }

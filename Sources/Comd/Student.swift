@@ -29,7 +29,7 @@ public struct Student: Sendable {
     _ model: String, options: InferenceOptions = InferenceOptions(), fallback: Fallback? = nil,
     onEvent: @escaping EventHandler = { _ in }
   ) async throws(ComdError) -> Student {
-    let reporter = Reporter.forLibrary(onEvent)
+    let reporter = Reporter(onEvent)
     return try await libraryCall {
       try await onOwnThread {
         let plan = try PredictionPlan(
@@ -63,7 +63,7 @@ public struct Student: Sendable {
   {
     try await libraryCall {
       try await predictor.reporter.map(paths, "predicting", unit: "images") { path in
-        try await predictor.predict(file: path).mapError { ComdError(forLibrary: $0) }
+        try await predictor.predict(file: path).mapError { ComdError($0) }
       }
     }
   }

@@ -62,23 +62,18 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension RunSettings {
-  /// Makes the student a classifier. It is fitted and not fine-tuned, so `finetune` is unused.
-  public mutating func useClassifier(_ classifier: ClassifierSettings) {
-    self.classifier = classifier
-    models.student = .student(path: "")
-    finetune = Self.finetuneDefault(seed: method.seed)
-    usesDefaultLoRA = false
-    minSteps.finetune = nil
-  }
-
   /// Why the run's student cannot be a classifier; nil if it can.
-  public var classifierConflict: String? {
-    guard let task else { return "a classifier learns one task: pass --prompt, or set `task:`" }
-    guard task.definition.heads != nil else {
-      return "a classifier needs choices, or a schema whose fields are enums, booleans, sets of "
-        + "enums, or ranges of up to 32 integers: name a vision-language model"
+  var classifierConflict: SettingsMessage? {
+    guard let task else {
+      return "a classifier learns one task, and needs \(key: "task.prompt")"
     }
-    func conflict(with other: String) -> String {
+    guard task.definition.heads != nil else {
+      return """
+        a classifier needs choices, or a schema whose fields are enums, booleans, sets of enums, \
+        or ranges of up to 32 integers: name a vision-language model
+        """
+    }
+    func conflict(with other: String) -> SettingsMessage {
       "a classifier cannot be combined with \(other): name a vision-language model"
     }
     if engine != nil { return conflict(with: "engine") }
@@ -86,20 +81,4 @@ extension RunSettings {
     if hasPretraining { return conflict(with: "pretraining data") }
     return nil
   }
-}
-
-/// Reads `encoder` of `models.student`: `auto`, one encoder or a list.
-func readClassifier(_ section: Section, _ places: PathResolver) -> ClassifierSettings {
-  let single = section.written("encoder")
-  if single == ClassifierSettings.automatic { return ClassifierSettings() }
-  let names = single.map { [$0] } ?? section.texts("encoder")
-  let encoders = names.map { ClassifierSettings.Encoder($0, from: places.folder) }
-  if !(1...16).contains(names.count) {
-    section.note(.conflict("expected auto, or 1 to 16 encoders"), "encoder")
-  }
-  for encoder in encoders where encoder.hubName == nil && places.inputs == .mustExist {
-    if FileManager.default.fileExists(atPath: encoder.model) { continue }
-    section.note(.notFound(path: encoder.model), "encoder")
-  }
-  return ClassifierSettings(encoders)
 }

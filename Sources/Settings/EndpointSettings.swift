@@ -65,9 +65,44 @@ public struct EndpointSettings: Hashable, Sendable {
     return url
   }
 
+  /// Whether the name of a model is a URL, or says where to find one.
+  package static func isEndpoint(_ name: String) -> Bool {
+    name.contains("://") || KeySource(written: name) != nil
+  }
+
   static func isHTTP(_ text: String) -> Bool {
     let url = URL(string: text)
     return ["http", "https"].contains(url?.scheme) && url?.host?.isEmpty == false
+  }
+}
+
+// MARK: - What a shared file may show
+
+extension EndpointSettings {
+  /// A reference such as `env:NAME` has no secrets.
+  static func withoutSecrets(url: String) -> String? {
+    url.contains("://") ? RedactedURL(url).description : url
+  }
+
+  /// A JSON object without the members that are or contain strings.
+  static func withoutStrings(json: String) -> String? {
+    // These values of common parameters are no keys.
+    let commonValues = [
+      "none", "minimal", "low", "medium", "high", "auto", "default", "flex", "priority", "enabled",
+      "disabled",
+    ]
+    func kept(_ value: Any) -> Any? {
+      switch value {
+      case let text as String: return commonValues.contains(text) ? text : nil
+      case let list as [Any]:
+        let items = list.compactMap(kept)
+        return items.count == list.count ? items : nil
+      case let members as [String: Any]: return members.compactMapValues(kept)
+      case _: return value
+      }
+    }
+    return (try? JSONSerialization.jsonObject(with: Data(json.utf8))).flatMap(kept).flatMap(
+      jsonText)
   }
 }
 

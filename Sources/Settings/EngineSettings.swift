@@ -20,10 +20,18 @@ public struct EngineSettings: Hashable, Sendable {
 
   /// Reads only the `engine` section of a config file such as `cluster.yaml`.
   public static func load(file: String) throws(SettingsError) -> EngineSettings {
-    let log = ProblemLog(file: file)
-    let root = compose(try readConfig(file), log: log)
-    let engine = root?.section("engine", required: true, readEngine)
-    guard let engine, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
+    let given = try GivenSettings(file: file)
+    let log = ProblemLog()
+    log.problems = given.problems.filter { ($0.key + ".").hasPrefix("engine.") }
+    func command(_ setting: Setting<String>) -> String? {
+      setting.read(given.readers(of: setting.key, .unchecked, log))
+    }
+    let table = SettingsTable.shared
+    let engine = Self(serve: command(table.serveCommand), train: command(table.trainCommand))
+    if engine == Self(), log.problems.isEmpty {
+      log.problems = [given.problem(.missing(allowed: "the key serve or train"), at: "engine")]
+    }
+    guard log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
     return engine
   }
 }
@@ -49,27 +57,6 @@ extension RunSettings {
     if roles.isEmpty { return nil }
     return "verify: answers from endpoints cannot be checked: "
       + roles.map(\.rawValue).joined(separator: ", ")
-  }
-}
-
-func readEngine(_ section: Section) -> EngineSettings? {
-  let serve = section.value("serve", .command(with: ["port"], of: EngineSettings.serveNames))
-  let train = section.value(
-    "train",
-    .command(with: ["model", "data", "out"], of: EngineSettings.trainNames))
-  return serve == nil && train == nil ? nil : EngineSettings(serve: serve, train: train)
-}
-
-extension ValueParser<String> {
-  /// A command line that contains the required placeholders, and possibly others.
-  fileprivate static func command(with required: [String], of names: [String]) -> ValueParser {
-    let places = required.map { "{\($0)}" }
-    let allowed =
-      "a command line with \(places.joined(separator: ", ")). Placeholders need no quotes; "
-      + "a quoted string that contains one must be a single word"
-    return ValueParser(allowed: allowed) { text in
-      places.allSatisfy(text.contains) && ShellCommand(text, names: names) != nil ? text : nil
-    }
   }
 }
 

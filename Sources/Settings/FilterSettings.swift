@@ -11,31 +11,10 @@ public struct FilterSettings: Hashable, Sendable {
   /// The folder in which the command runs: that of the config file.
   public var commandFolder = "."
   public init() {}
-}
 
-func readFilters(_ section: Section, _ places: PathResolver) -> FilterSettings {
-  var filters = FilterSettings()
-  for filter in AnswerFilter.all {
-    let parser = ValueParser<Double?>(
-      allowed: filter.hasThreshold ? "a number from 0 to 1, or false" : "true or false"
-    ) { text in
-      if text == "false" { return .some(nil) }
-      if !filter.hasThreshold { return text == "true" ? .some(0) : .none }
-      return Double(text).flatMap { (0...1).contains($0) ? .some($0) : .none }
-    }
-    section.take(filter.name, parser, into: &filters.thresholds[filter.name])
-  }
-  filters.command = section.value("command", .text)
-  if filters.command != nil { filters.commandFolder = places.resolved(".") }
-  return filters
-}
-
-extension FilterSettings {
-  /// The built-in filters as lines of a config file.
-  func lines(commented: Bool) -> [String] {
-    AnswerFilter.all.map { filter in
-      let value = thresholds[filter.name].map { filter.hasThreshold ? "\($0)" : "true" } ?? "false"
-      return "  \(filter.name): \(value)" + (commented ? "   # \(filter.summary)" : "")
-    }
+  /// The value of `filters.command`.
+  struct Command: Hashable, Sendable {
+    var line: String
+    var folder: String
   }
 }

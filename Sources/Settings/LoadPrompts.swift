@@ -43,7 +43,7 @@ func loadPrompts(folder: String?, preset: MethodPreset = .standard) throws(Setti
         let allowed = PromptRole.allCases.map(\.fileName)
         kind = .unknownPrompt(nearest: nearest(to: name, among: allowed), allowed: allowed)
       }
-      problems.append(SettingsProblem(file: file.path, line: 0, key: "", kind: kind))
+      problems.append(SettingsProblem(file: file.path, kind: kind))
     }
   }
   do throws(PromptError) {
@@ -52,8 +52,7 @@ func loadPrompts(folder: String?, preset: MethodPreset = .standard) throws(Setti
   } catch {
     problems.append(
       SettingsProblem(
-        file: folder.map { "\($0)/\(error.role.fileName)" } ?? "", line: 0, key: "",
-        kind: .prompt(error)))
+        file: folder.map { "\($0)/\(error.role.fileName)" }, kind: .prompt(error)))
   }
   throw SettingsError(problems: problems)
 }

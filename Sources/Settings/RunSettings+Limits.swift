@@ -1,6 +1,9 @@
 import ComdDistillation
 
 extension RunSettings {
+  /// The value of the option `maxTeacherRequests` that stands for `none`.
+  public static let noRequestLimit = Int.max
+
   /// The most requests that the teacher may be sent; nil for no limit.
   public var teacherRequestLimit: Int? { task?.maxTeacherRequests ?? method.maxTeacherRequests }
 

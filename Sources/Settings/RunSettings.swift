@@ -1,11 +1,11 @@
 public import ComdChatTemplates
 public import ComdDistillation
 public import ComdDomain
+import Foundation
 
-/// The contents of `cluster.yaml`, validated, with defaults filled in and paths resolved.
+/// The settings of a run, validated, with defaults filled in and paths resolved.
 ///
-/// Defaults follow the paper (section 4.1.3), unless it gives no value or another one measured
-/// better: see docs/results.md.
+/// `SettingsTable` declares their keys, flags and defaults, and `SettingsResolver` fills them in.
 public struct RunSettings: Hashable, Sendable {
   /// The run's name: letters, digits, `.`, `_` and `-`.
   public var run: String
@@ -23,8 +23,6 @@ public struct RunSettings: Hashable, Sendable {
   public var endpoints: [ModelRole: EndpointSettings] = [:]
   /// The run stops when the API cost reaches this amount; nil means no limit.
   public var budget: Double?
-  /// The fraction of results that a second worker must confirm, from 0 to 1.
-  public var verify = 0.01
   /// External commands for inference and training; nil uses the built-in engine.
   public var engine: EngineSettings?
   public var data: DataSettings
@@ -40,15 +38,15 @@ public struct RunSettings: Hashable, Sendable {
   public var pretrain: TrainingArguments
   /// The fine-tuning in every iteration.
   public var finetune: TrainingArguments
-  /// Whether the adapters of `finetune` are a task's default, which a small student does without.
-  public var usesDefaultLoRA = false
   public var minSteps = MinSteps()
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
   public var timing = Timing()
   public var evaluate: [EvaluationSettings] = []
+  /// The values of the settings that have no member, by key.
+  var values: [String: AnyValue] = [:]
 
-  /// Settings with the given models and data, and defaults for everything else.
+  /// Settings with the given models and data, before any default of `SettingsTable` is applied.
   public init(
     run: String = "comd", models: ModelsSettings, data: DataSettings, method: Method = Method()
   ) {
@@ -56,20 +54,12 @@ public struct RunSettings: Hashable, Sendable {
     self.models = models
     self.data = data
     self.method = method
-    pretrain = Self.pretrainDefault(seed: method.seed)
-    finetune = Self.finetuneDefault(seed: method.seed)
+    // Each training run derives its own seed from that of the method.
+    pretrain = TrainingArguments(learningRate: 2e-3, trained: .projector, seed: 1)
+    finetune = TrainingArguments(learningRate: 2e-5, trained: .projectorAndLanguage, seed: 1)
   }
 
-  /// Chooses a preset, and sets its defaults for the keys that may override it.
-  public mutating func use(_ preset: MethodPreset) {
-    method.preset = preset
-    guard preset == .paper else { return }
-    turns = .split
-    method.minNewInstructions = 0
-    method.duplicates = .rougeL
-  }
-
-  /// The student's input. A task has this setting in its own section.
+  /// The student's input.
   public var studentResolution: TaskSettings.Resolution {
     get { task?.resolution ?? models.student.resolution }
     set {
@@ -124,17 +114,6 @@ public struct RunSettings: Hashable, Sendable {
 
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining }
-
-  /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
-  static func pretrainDefault(seed: UInt64) -> TrainingArguments {
-    TrainingArguments(learningRate: 2e-3, trained: .projector, seed: seed)
-  }
-
-  /// Fine-tuning as in section 4.1.3: like pretraining, with learning rate 2e-5 and `epochs` of 1
-  /// per iteration.
-  static func finetuneDefault(seed: UInt64) -> TrainingArguments {
-    TrainingArguments(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
-  }
 }
 
 /// Where the coordinator listens.
@@ -195,16 +174,8 @@ public struct ModelSettings: Hashable, Sendable {
   /// task.
   public var resolution = TaskSettings.Resolution.original
 
-  /// The value of `precision` in a config file that asks for the default.
+  /// The value of `precision` that asks for the default.
   public static let defaultPrecisionName = "auto"
-
-  var precisionName: String {
-    usesDefaultPrecision ? Self.defaultPrecisionName : precision.rawValue
-  }
-
-  var chatTemplateName: String {
-    usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name
-  }
 
   /// A model at an endpoint, which applies its chat template itself.
   public static let endpoint = ModelSettings(path: "", chatTemplate: .messages)
@@ -231,6 +202,12 @@ extension RunSettings {
     }
   }
 
+  /// The number of instructions per image that the teacher has to generate; nil if the
+  /// instructions file exists.
+  public var instructionsToGenerate: Int? {
+    FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
+  }
+
   /// Updates the models of `localRoles`.
   public mutating func updateLocalModels(_ update: (inout ModelSettings, ModelRole) throws -> Void)
     rethrows
@@ -238,12 +215,7 @@ extension RunSettings {
     for role in localRoles {
       guard var model = model(of: role) else { continue }
       try update(&model, role)
-      switch role {
-      case .teacher: models.teacher = model
-      case .student: models.student = model
-      case .judge: judge = model
-      case .augmentor: augmentor = model
-      }
+      self[modelOf: role] = model
     }
   }
 }

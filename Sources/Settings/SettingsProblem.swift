@@ -1,6 +1,6 @@
 public import ComdDistillation
 
-/// One error in a config file.
+/// One error in the settings of a run.
 public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public enum Kind: Hashable, Sendable {
     /// Not YAML; the parser's message.
@@ -8,7 +8,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     /// The key is not known here; `nearest` is the most similar known key.
     case unknownKey(nearest: String?, allowed: [String])
     case duplicateKey
-    /// An earlier version had this key, and it cannot be ignored; `advice` says what to do instead.
+    /// An earlier version had this key; `advice` says what to do instead.
     case removedKey(advice: String)
     /// A required key is missing; `allowed` describes its value.
     case missing(allowed: String)
@@ -16,8 +16,8 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case badValue(given: String, allowed: String)
     /// A list contains a word that is not allowed; `nearest` is the most similar allowed one.
     case unknownWord(given: String, nearest: String?, allowed: [String])
-    /// Two values are each valid but cannot be combined.
-    case conflict(String)
+    /// The value is valid by itself, but does not fit other settings or the models.
+    case conflict(SettingsMessage)
     /// The file or folder that the value names does not exist.
     case notFound(path: String)
     /// A prompt template is invalid for its role.
@@ -27,19 +27,25 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case unreadable(String)
   }
 
-  public var file: String
+  /// The file that has the problem; nil for a flag or an option.
+  public var file: String?
   /// From 1; 0 for the whole file.
-  public var line: Int
+  public var line = 0
   /// The value's key path, like `finetune.learning_rate` or `evaluate[0].name`; empty for the file.
-  public var key: String
+  public var key = ""
   public var kind: Kind
 
-  public var description: String {
-    let place = line > 0 ? "\(file):\(line): " : "\(file): "
-    return place + (key.isEmpty ? "" : "\(key): ") + explanation
+  public var description: String { text(.flag) }
+
+  /// The problem, with its place. A problem in a file names settings by their keys, whatever
+  /// `spelling` is.
+  public func text(_ spelling: SettingSpelling) -> String {
+    let spelling = file == nil ? spelling : .key
+    let place = file.map { line > 0 ? "\($0):\(line): " : "\($0): " } ?? ""
+    return place + (key.isEmpty ? "" : "\(spelling.name(of: key)): ") + explanation(spelling)
   }
 
-  private var explanation: String {
+  private func explanation(_ spelling: SettingSpelling) -> String {
     switch kind {
     case .syntax(let problem): "invalid YAML: \(problem)"
     case .unknownKey(let nearest, let allowed): "unknown key" + hint(nearest, allowed)
@@ -49,7 +55,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case .badValue(let given, let allowed): "invalid value '\(given)'; expected \(allowed)"
     case .unknownWord(let given, let nearest, let allowed):
       "unknown '\(given)'" + hint(nearest, allowed)
-    case .conflict(let problem): problem
+    case .conflict(let message): message.text(spelling)
     case .prompt(let error): "\(error)"
     case .unknownPrompt(let nearest, let allowed): "unknown prompt name" + hint(nearest, allowed)
     case .unreadable(let reason): "cannot be read: \(reason)"
@@ -63,7 +69,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// All errors in a config file, in line order.
+/// All errors in the settings of a run, in line order.
 public struct SettingsError: Error, Hashable, Sendable, CustomStringConvertible {
   public var problems: [SettingsProblem]
 
@@ -71,5 +77,17 @@ public struct SettingsError: Error, Hashable, Sendable, CustomStringConvertible 
     self.problems = problems.sorted { ($0.line, $0.key) < ($1.line, $1.key) }
   }
 
-  public var description: String { problems.map(\.description).joined(separator: "\n") }
+  /// A setting whose value does not fit the models or the data.
+  ///
+  /// - Parameter key: empty if the message names the settings that would help.
+  public init(key: String, _ message: SettingsMessage) {
+    problems = [SettingsProblem(key: key, kind: .conflict(message))]
+  }
+
+  public var description: String { text(.flag) }
+
+  /// One line for each problem.
+  public func text(_ spelling: SettingSpelling) -> String {
+    problems.map { $0.text(spelling) }.joined(separator: "\n")
+  }
 }

@@ -2,7 +2,6 @@ import ComdDistillation
 import ComdDomain
 public import ComdFormats
 import Foundation
-import ComdSchemas
 public import ComdTasks
 
 /// `task:` in `cluster.yaml`: one prompt for every image of `data.images`.
@@ -99,42 +98,13 @@ public struct MinSteps: Hashable, Sendable {
 }
 
 extension RunSettings {
-  /// The settings of a task, with its defaults for everything else.
-  public init(task: TaskSettings, models: ModelsSettings, data: DataSettings) {
-    self.init(models: models, data: data, method: Method(iterations: 1, temperature: 0))
-    self.task = task
+  /// Makes the run a task, which has no judge and samples no answers.
+  mutating func useTask() {
+    task = taskSettings
+    method.temperature = 0
     method.requestedScores = .agreement
     answers = .references
-    minSteps = Self.taskMinSteps
-    maxTokens.answer = task.definition.maxTokens
-    finetune = Self.taskFinetuneDefault(seed: method.seed)
-    usesDefaultLoRA = true
   }
-
-  /// Measured with SmolVLM-256M: docs/log/method.md.
-  ///
-  /// - Parameter usesLoRA: false trains the language model's weights.
-  static func taskFinetuneDefault(seed: UInt64, usesLoRA: Bool = true) -> TrainingArguments {
-    var arguments = TrainingArguments(
-      batch: 8, learningRate: usesLoRA ? 1e-3 : 5e-5, warmupRatio: 0.05,
-      trained: .projectorAndLanguage, virtualRanks: 4, seed: seed)
-    arguments.stopsEarly = true
-    arguments.savesBF16 = true
-    if usesLoRA {
-      arguments.adapters = LoRAConfig()
-      arguments.projectorLearningRate = 1e-4
-    }
-    return arguments
-  }
-
-  /// Trains the weights themselves, instead of adapters.
-  public mutating func removeLoRA() {
-    finetune.adapters = nil
-    finetune.projectorLearningRate = nil
-    usesDefaultLoRA = false
-  }
-
-  static let taskMinSteps = MinSteps(pretrain: 150, finetune: 150)
 
   /// The requests that are kept back from a limit: an endpoint is also sent checks, and is
   /// asked again after an invalid answer.
@@ -144,86 +114,4 @@ extension RunSettings {
     else { return 0 }
     return max(8, limit / 25)
   }
-}
-
-/// Reads `task:`; nil if it has a problem.
-func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
-  let prompt = section.required("prompt", .text)
-  let (answer, schemaFile) = readAnswerType(section, places)
-  var task = TaskSettings(ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
-  section.section("descriptions") { descriptions in
-    for label in task.definition.heads?.labels ?? [] {
-      task.descriptions[label] = descriptions.value(label, .text)
-    }
-  }
-  let hasSingleLabelPath = section.written("labels") != nil
-  if !hasSingleLabelPath {
-    task.labels = places.paths(section, "labels")
-  } else if let path = places.path(section, "labels") {
-    task.labels = [path]
-  }
-  // A run may send no requests at all, but a few are too few to train on.
-  if section.written("max_teacher_requests") == "0" {
-    task.maxTeacherRequests = 0
-  } else {
-    section.take(
-      "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange),
-      into: &task.maxTeacherRequests)
-  }
-  section.take("target", .number(Verdict.targetRange), into: &task.target)
-  section.take(
-    "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
-    into: &task.grouping)
-  section.take("calibration", .flag, into: &task.calibrates)
-  section.take("resolution", .studentResolution, into: &task.resolution)
-  section.take("teacher_resolution", .resolution, into: &task.teacherResolution)
-  task.imageOptions = readImageOptions(section)
-  return prompt == nil ? nil : task
-}
-
-/// Reads `choices` or `schema`. With neither, the answer is free text.
-private func readAnswerType(_ section: Section, _ places: PathResolver) -> (
-  answer: ImageTask.AnswerType, schemaFile: String?
-) {
-  var answer = ImageTask.AnswerType.text
-  if section.entry("choices") != nil {
-    do {
-      answer = .choice(try Choices(section.texts("choices")))
-    } catch {
-      section.note(.conflict("\(error)"), "choices")
-    }
-  }
-  guard let schemaFile = places.path(section, "schema") else { return (answer, nil) }
-  if answer != .text {
-    section.note(.conflict("a task has either choices or a schema; remove one"), "schema")
-  }
-  do {
-    answer = try ImageTask.AnswerType(schemaFile: schemaFile)
-  } catch {
-    section.note(.conflict("\(schemaFile): \(error)"), "schema")
-  }
-  return (answer, schemaFile)
-}
-
-private func readImageOptions(_ section: Section) -> ImageOptions {
-  var options = ImageOptions()
-  if section.written("pixel_range") != "auto" {
-    options.pixelRange = section.value(
-      "pixel_range", ValueParser(allowed: "auto, or a range such as 0-4095") { PixelRange($0) })
-  }
-  if section.written("alpha") != "auto" {
-    options.alpha = section.value(
-      "alpha", ValueParser(allowed: "auto, blend or ignore") { PixelMapping.Alpha(rawValue: $0) })
-  }
-  section.take("allow_blank_images", .flag, into: &options.allowsBlankImages)
-  return options
-}
-
-extension ValueParser<TaskSettings.Resolution> {
-  static let resolution = ValueParser(allowed: "auto, original, or a number of pixels") {
-    TaskSettings.Resolution($0).flatMap { $0.isAdjusted ? nil : $0 }
-  }
-  static let studentResolution = ValueParser(
-    allowed: "auto, original, or a number of pixels, as in 512, 512:padded or 512:trimmed:padded"
-  ) { TaskSettings.Resolution($0) }
 }

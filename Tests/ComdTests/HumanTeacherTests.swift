@@ -122,10 +122,12 @@ struct HumanTeacherTests {
   func settings() throws {
     var options = RunOptions(
       teacher: Teacher("human"), images: "/photos", prompt: "Which?", choices: ["cat", "dog"])
-    let settings = try options.settings(in: "/runs/a", saved: nil, .silent)
+    let settings = try options.resolve(in: "/runs/a", inputs: .unchecked, .silent).settings
     #expect(settings.hasHumanTeacher && settings.spareTeacherRequests == 0)
     #expect(try RunSettings.parse(settings.redacted, file: "/a.yaml") == settings)
     options.choices = nil
-    #expect(throws: ComdError.self) { try options.settings(in: "/runs/a", saved: nil, .silent) }
+    #expect(throws: SettingsError.self) {
+      try options.resolve(in: "/runs/a", inputs: .unchecked, .silent)
+    }
   }
 }

@@ -2,6 +2,7 @@ import Comd
 import ComdDistillation
 import Foundation
 import ComdLocks
+import ComdSettings
 import ComdShapes
 import ComdTasks
 import TestSupport
@@ -98,26 +99,32 @@ struct LibraryTests {
     #expect(reason.contains("labels.csv"))
   }
 
-  @Test("refuses unusable options as invalid input, before it creates the run's folder")
+  @Test(
+    "refuses unusable options by their keys and Swift names, before it creates the run's folder")
   func invalidOptions() async throws {
-    let changes: [(String, (inout RunOptions) -> Void)] = [
-      ("learning_rate", { $0.learningRate = 7 }), ("nowhere", { $0.images = "/nowhere" }),
-      ("iterations", { $0.iterations = -1 }), ("need a `prompt`", { $0.prompt = nil }),
-      ("need a URL", { $0.teacher.servedModel = "m" }),
-      ("only one of", { $0.instructionsPerImage = 2 }),
-      ("`preset` is for a run without", { $0.preset = .paper }),
-      ("secret", { $0.teacher = Teacher("http://me:madeUp01234@127.0.0.1:1/v1") }),
+    let changes: [(key: String, message: String, (inout RunOptions) -> Void)] = [
+      ("finetune.learning_rate", "learningRate`: invalid value '7.0'", { $0.learningRate = 7 }),
+      ("data.images", "`images`: there is no file or folder", { $0.images = "/nowhere" }),
+      ("method.iterations", "`iterations`: invalid value", { $0.iterations = -1 }),
+      ("task.choices", "`choices`: only for a run with `prompt`", { $0.prompt = nil }),
+      ("models.teacher.model", "`teacher.servedModel`: only", { $0.teacher.servedModel = "m" }),
+      ("data.instructions_per_image", "without `prompt`", { $0.instructionsPerImage = 2 }),
+      ("method.preset", "`preset`: only for a run without `prompt`", { $0.preset = .paper }),
+      (
+        "models.teacher", "secret", { $0.teacher = Teacher("http://me:madeUp01234@127.0.0.1:1/v1") }
+      ),
     ]
-    for (message, change) in changes {
+    for (key, message, change) in changes {
       var options = options
       change(&options)
       let error = await #expect(throws: ComdError.self) {
         try await Run(options, folder: folder.path("run"))
       }
-      guard case .invalidInput(let reason) = error else {
+      guard case .invalidSettings(let found) = error, let reason = error?.description else {
         Issue.record("\(message): \(String(describing: error))")
         continue
       }
+      #expect(found.problems.map(\.key) == [key])
       #expect(reason.contains(message) && !reason.contains("madeUp") && !reason.contains(" --"))
     }
     #expect(!FileManager.default.fileExists(atPath: folder.path("run")))
@@ -126,12 +133,14 @@ struct LibraryTests {
   @Test("refuses to label without a prompt, or with a target that is not a fraction")
   func invalidLabeling() async {
     let output = folder.path("a.jsonl")
-    let message = "`agreement` and `recall` take fractions from 0.01 to 0.9999"
+    let message = "--agreement and --recall take fractions from 0.01 to 0.9999"
     await #expect(throws: ComdError.invalidInput(message)) {
       try await label(options, to: output, agreement: 95)
     }
-    await #expect(throws: ComdError.invalidInput("labeling needs a `prompt`")) {
-      try await label(RunOptions(teacher: options.teacher, images: options.images), to: output)
+    let noPrompt = SettingsError(key: "task.prompt", "labeling needs one")
+    await #expect(throws: ComdError.invalidSettings(noPrompt)) {
+      try await label(
+        RunOptions(teacher: options.teacher, images: folder.path("photos")), to: output)
     }
   }
 

@@ -1,9 +1,10 @@
 import ComdDistillation
 import ComdDomain
+import ComdLocks
 import ComdSettings
+import ComdStore
 import ComdTasks
 import Foundation
-import ComdLocks
 import TestSupport
 import Testing
 
@@ -13,24 +14,42 @@ import Testing
 struct RunOptionsTests {
   private let model = fixture("Transformer/smolvlm")
 
-  /// Compares with a config file that has only these sections, and with the one that a run saves.
-  private func expect(
-    _ yaml: String, teacher: String? = nil,
-    _ change: (inout RunOptions) -> Void, at place: SourceLocation = #_sourceLocation
-  ) throws {
+  private var options: RunOptions {
     var options = RunOptions(teacher: Teacher(model), images: "/photos")
     options.student = model
+    return options
+  }
+
+  private func resolve(_ options: RunOptions, _ reporter: Reporter = .silent) throws
+    -> ResolvedSettings
+  {
+    try options.resolve(in: "/runs/a", inputs: .unchecked, reporter)
+  }
+
+  /// The options of a config file with this text.
+  private func options(config text: String) throws -> RunOptions {
+    let folder = try TemporaryFolder()
+    defer { withExtendedLifetime(folder) {} }
+    return try RunOptions(config: folder.write("cluster.yaml", text))
+  }
+
+  /// Compares with a config file that has only these sections, and with those that a run writes.
+  private func expect(
+    _ yaml: String, teacher: String? = nil, student: String = "",
+    _ change: (inout RunOptions) -> Void, at place: SourceLocation = #_sourceLocation
+  ) throws {
+    var options = options
     change(&options)
-    let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
+    let resolved = try resolve(options)
     let text = """
-      run: a
       models:
         teacher: { \(teacher ?? "path: " + model) }
-        student: { path: \(model) }
+        student: { path: \(model), \(student) }
       \(yaml)
       """
-    for text in [text, settings.redacted] {
-      #expect(try RunSettings.parse(text, file: "/a.yaml") == settings, sourceLocation: place)
+    for text in [text, resolved.savedText, resolved.settings.redacted] {
+      let settings = try resolve(self.options(config: text)).settings
+      #expect(settings == resolved.settings, "\(text)", sourceLocation: place)
     }
   }
 
@@ -42,7 +61,7 @@ struct RunOptionsTests {
       var options = RunOptions(
         teacher: Teacher(model), images: folder.path, prompt: "What?", choices: ["a", "b"])
       change(&options)
-      let method = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in }).method
+      let method = try resolve(options).settings.method
       return "\(method.iterations) \(method.selection)"
     }
     let image = Array("GIF89a".utf8) + [UInt8](repeating: 0, count: 32)
@@ -51,6 +70,7 @@ struct RunOptionsTests {
     try folder.write("0.png", image)
     #expect(try method() == "4 margin")
     #expect(try method { $0.iterations = 2 } == "2 random")
+    #expect(try method { $0.selection = .random } == "1 random")
     #expect(try method { $0.maxTeacherRequests = 999 } == "1 random")
     #expect(try method { $0.student = model } == "1 random")
   }
@@ -62,13 +82,14 @@ struct RunOptionsTests {
       """
       data: { images: /photos, captions: /c.json }
       task: { prompt: "a: \\"b\\"\\n# ü", choices: ["no", "1"], labels: [/l.csv], group_by: folder,
-        calibration: false, max_teacher_requests: 50, resolution: 16, target: 0.97 }
-      method: { iterations: 3, selection: margin }
+        calibration: false, target: 0.97 }
+      method: { iterations: 3, selection: margin, max_teacher_requests: 50 }
       max_new_tokens: { answer: 9 }
-      finetune: { learning_rate: 2e-3 }
+      finetune: { learning_rate: 2e-3, batch_size: 3, betas: [0.5, 0.6] }
       """,
       teacher:
-        "endpoint: \"http://h/v1\", model: m, api_key: \"env:PATH\", price: { input: 1, output: 2 }"
+        "endpoint: \"http://h/v1\", model: m, api_key: env:PATH, price: { input: 1, output: 2 }",
+      student: "resolution: 16"
     ) {
       $0.teacher = Teacher(
         "http://h/v1", servedModel: "m", apiKey: .environment("PATH"),
@@ -86,39 +107,26 @@ struct RunOptionsTests {
       $0.captions = "/c.json"
       $0.resolution = .pixels(16)
       $0.learningRate = 2e-3
+      $0[\.finetune.batchSize] = 3
+      $0.set("finetune.betas", to: "[0.5, 0.6]")
     }
   }
 
   @Test("without a prompt mean what the same keys of a config file mean")
   func loop() throws {
-    func expect(data: String, method: String, _ change: (inout RunOptions) -> Void) throws {
-      var options = RunOptions(teacher: Teacher(model), images: "/photos")
-      options.student = model
-      options.iterations = 2
-      change(&options)
-      let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
-      #expect(try RunSettings.parse(settings.redacted, file: "/a.yaml") == settings)
-
-      var configured = try RunSettings.parse(
-        """
-        run: a
-        models:
-          teacher: { path: \(model), resolution: auto }
-          student: { path: \(model), resolution: auto }
-        data: { images: /photos, \(data) }
-        method: { iterations: 2, \(method) }
-        """, file: "/a.yaml")
-      // Only options fit the fine-tuning to the size of the run.
-      configured.finetune = settings.finetune
-      configured.minSteps = settings.minSteps
-      #expect(configured == settings, "\(method)")
-    }
-    let generated = "instructions: /runs/a/questions.json, instructions_per_image: 3"
-    try expect(data: generated, method: "max_teacher_requests: 2000") { _ in }
+    try expect("data: { images: /photos }") { _ in }
+    let settings = try resolve(options).settings
+    #expect(settings.data.instructions == "/runs/a/questions.json")
+    #expect(settings.reading.instructionsPerImage == 3)
     for preset in MethodPreset.allCases {
-      let method = "max_teacher_requests: 500, preset: \(preset.rawValue)"
-      try expect(data: "instructions: /q.json", method: method) {
+      try expect(
+        """
+        data: { images: /photos, instructions: /q.json }
+        method: { iterations: 2, max_teacher_requests: 500, preset: \(preset.rawValue) }
+        """
+      ) {
         $0.instructions = "/q.json"
+        $0.iterations = 2
         $0.maxTeacherRequests = 500
         $0.preset = preset
       }
@@ -129,50 +137,62 @@ struct RunOptionsTests {
     "give a small run two epochs if it has only one iteration, as by default",
     arguments: [(Int?.none, 2_000, 2), (1, 2_000, 2), (3, 2_000, 1), (1, 10_000, 1)])
   func epochs(iterations: Int?, requests: Int, expected: Int) throws {
-    var options = RunOptions(teacher: Teacher(model), images: "/photos")
-    options.student = model
+    var options = options
     options.iterations = iterations
     options.maxTeacherRequests = requests
-    let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
-    #expect(settings.finetune.epochs == expected)
+    #expect(try resolve(options).settings.finetune.epochs == expected)
   }
 
   @Test("warn of a very small teacher, unless they name a preset", arguments: [false, true])
   func smallTeacher(hasPreset: Bool) throws {
-    var options = RunOptions(teacher: Teacher(model), images: "/photos")
-    options.student = model
+    var options = options
     options.preset = hasPreset ? .standard : nil
     let events = Mutex("")
-    let reporter = Reporter { event in events.withLock { $0 += "\(event)" } }
-    _ = try options.settings(in: "/runs/a", saved: nil, reporter)
+    _ = try resolve(options, Reporter { event in events.withLock { $0 += "\(event)" } })
     #expect(events.withLock { $0.contains("under a billion parameters") } == !hasPreset)
   }
 
   @Test("are saved as a config file in which a judge that the user adds is used")
   func addedJudge() throws {
-    var options = RunOptions(teacher: Teacher(model), images: "/photos")
-    options.student = model
-    let saved = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in }).redacted
+    let saved = try resolve(options).savedText
     let edited = saved.replacing("models:\n", with: "models:\n  judge: { path: \(model) }\n")
     #expect(try RunSettings.parse(saved, file: "/a.yaml").method.requestsReservedForJudge == 0)
     #expect(try RunSettings.parse(edited, file: "/a.yaml").method.requestsReservedForJudge > 0)
   }
 
+  @Test("are saved so that a student of another kind gets its own defaults")
+  func otherStudent() throws {
+    var classifier = RunOptions(
+      teacher: Teacher(model), images: "/photos", prompt: "What?", choices: ["a", "b"])
+    var vlm = classifier
+    vlm.student = model
+    let plain = try [classifier, vlm].map { try resolve($0).settings }
+    // What was given for the earlier student is skipped, with a warning.
+    classifier.descriptions = ["a": "the first"]
+    vlm.learningRate = 1e-4
+    vlm.resolution = .pixels(32)
+
+    for (earlier, student, expected) in [(classifier, model, plain[1]), (vlm, "auto", plain[0])] {
+      var next = try options(config: resolve(earlier).savedText)
+      next.student = student
+      let events = Mutex("")
+      let resolved = try resolve(next, Reporter { event in events.withLock { $0 += "\(event)" } })
+      #expect(resolved.settings == expected)
+      #expect(events.withLock { $0.contains("does not use them") })
+    }
+  }
+
   @Test("refuse a resolution that would shrink the student, and say what to do instead")
   func lessThanTile() throws {
-    let folder = try TemporaryFolder()
-    func refusal(prompt: String?) -> String {
-      var options = RunOptions(teacher: Teacher(model), images: "/photos", prompt: prompt)
-      options.student = model
+    for prompt in ["Why?", nil] {
+      var options = options
+      options.prompt = prompt
       options.resolution = .pixels(8)
-      let error = #expect(throws: ComdError.self) {
-        let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
-        // Without a prompt, the resolution is checked when the models are resolved.
-        if prompt == nil { _ = try settings.withModels(of: folder.path("run"), Reporter { _ in }) }
+      let error = #expect(throws: SettingsError.self) {
+        try resolve(options).settings.withModels(of: TemporaryFolder().path("run"), .silent)
       }
-      return error?.description ?? ""
+      #expect(error?.problems.map(\.key) == ["models.student.resolution"])
+      #expect(error?.description.contains("Use 16 or more") == true)
     }
-    #expect(refusal(prompt: "Why?").contains("Use 16 or more"))
-    #expect(refusal(prompt: nil).contains("Use 16 or more"))
   }
 }

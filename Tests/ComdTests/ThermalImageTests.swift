@@ -138,7 +138,7 @@ final class ThermalImageTests: Sendable {
     for number in 0..<10 { try write("photos/frozen-\(number).tif", lowest: 1_000, seed: number) }
     let error = await #expect(throws: ComdError.self) { try await labelPhotos() }
     #expect(error.map { "\($0)" }?.contains("10 of 10 sampled images") == true)
-    #expect(error?.description.hasSuffix("pass `imageOptions.allowsBlankImages`") == true)
+    #expect(error?.description.hasSuffix("pass `allowsBlankImages`") == true)
     #expect(server.requests.count == requests)
   }
 
@@ -148,13 +148,13 @@ final class ThermalImageTests: Sendable {
     var options = options
     options.teacher = Teacher(Self.models + "/teacher")
     options.student = Self.models + "/student"
-    options.imageOptions.pixelRange = PixelRange(low: 29_000, high: 30_000)
+    options.pixelRange = PixelRange(low: 29_000, high: 30_000)
     let settings = try await Run(options, folder: folder.path("run")).settings
     for path in [settings.models.teacher.path, settings.models.student.path] {
       #expect(try ImageProcessor.find(in: path)?.pixelMapping.range.description == "29000-30000")
     }
     let saved = try RunSettings.load(file: folder.path("run/cluster.yaml"))
-    #expect(saved.task?.imageOptions == options.imageOptions)
+    #expect(saved.task?.imageOptions.pixelRange == PixelRange(low: 29_000, high: 30_000))
   }
 
   @Test("keeps the rule over reruns of predict, and reuses no answer of another rule")
@@ -179,21 +179,21 @@ final class ThermalImageTests: Sendable {
   func blank() async throws {
     try writePhotos(16)
     var options = options
-    options.imageOptions.pixelRange = .full
+    options.pixelRange = PixelRange.full
     let ofRun = await #expect(throws: ComdError.self) {
       try await Run(options, folder: folder.path("run"))
     }
     let ofPredict = await #expect(throws: ComdError.self) {
-      try await predictWithTeacher(options.imageOptions)
+      try await predictWithTeacher(ImageOptions(pixelRange: .full))
     }
     for error in [ofRun, ofPredict] {
       #expect(error.map { "\($0)" }?.contains("16 of 16 sampled images") == true)
     }
     #expect(server.requests.isEmpty)
 
-    options.imageOptions.allowsBlankImages = true
+    options.allowsBlankImages = true
     _ = try await Run(options, folder: folder.path("run"))
-    try await predictWithTeacher(options.imageOptions)
+    try await predictWithTeacher(ImageOptions(pixelRange: .full, allowsBlankImages: true))
     #expect(try server.questions.compactMap(Self.image).count == 16)
   }
 }

@@ -40,7 +40,7 @@ struct ConversationRunTests {
         teacher: { endpoint: "\(server.url)", model: m }
         student: { path: student, chat_template: plain }
       data: { instructions: instructions.json, images: images, validation_size: 2 }
-      method: { \(method) iterations: 1, scores: agreement }
+      method: { \(method) iterations: 1, scores: agreement, max_teacher_requests: none }
       max_new_tokens: { answer: 4 }
       \(extra)
       """

@@ -10,6 +10,7 @@ import TestSupport
 import Testing
 
 @testable import Comd
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("Instructions that the teacher generates", .timeLimit(.minutes(5)))
@@ -43,7 +44,7 @@ final class FirstInstructionsTests: Sendable {
         teacher: { \(teacher ?? "path: teacher, chat_template: plain") }
         student: { path: student, chat_template: plain }
       data: { \(data) instructions: written.json, images: images, instructions_per_image: 2 }
-      method: { iterations: 1, scores: agreement }
+      method: { iterations: 1, scores: agreement, max_teacher_requests: none }
       max_new_tokens: { answer: 4, instruction: \(server == nil ? 1 : 4) }
       finetune: { batch_size: 4 }
       \(extra)
@@ -144,13 +145,15 @@ final class FirstInstructionsTests: Sendable {
 
   @Test("are in the config that a run generates from flags, with the key file's absolute path")
   func fromOptions() throws {
-    let options = try SettingsFromOptions.parse([
+    let command = try RunCommand.parse([
       "--teacher", "http://localhost:1/v1", "--teacher-model", "m",
       "--teacher-api-key", "file:keys/t",
       "--student", trial.folder + "/student", "--images", trial.folder + "/images",
       "--instructions-per-image", "2", "--max-teacher-requests", "500", "--selection", "margin",
     ])
-    let settings = try RunSettings.load(file: try options.save(in: trial.run))
+    let options = try command.file.options(applying: command.flags.apply)
+    try options.save(options.resolve(in: trial.run, .silent), in: trial.run, .silent)
+    let settings = try RunSettings.load(file: trial.run + "/cluster.yaml")
     #expect(settings.reading.instructionsPerImage == 2)
     #expect(settings.method.selection == .margin && settings.method.maxTeacherRequests == 500)
     let key = FileManager.default.currentDirectoryPath + "/keys/t"

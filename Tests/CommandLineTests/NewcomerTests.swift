@@ -151,7 +151,7 @@ struct NewcomerTests {
   @Test(
     "is told how to correct a mistake, before any download or request",
     arguments: [
-      (["run", "--images", "./data/images"], "--teacher is missing"),
+      (["run", "--images", "./data/images"], "--teacher: missing"),
       (["run", "--imags"], "comd: error: Unknown option"),
       (["run", "--teacher", "localhost:8000", "--images", "./data/images"], "needs a full URL"),
       (

@@ -13,9 +13,8 @@ struct SelectionRunTests {
   @Test("gives the same student with one worker, and with three and an interruption")
   func task() async throws {
     let trial = try await TaskTrial(images: 500)
-    _ = try trial.config(task: "max_teacher_requests: 136,")
-    let config = try trial.folder.write(
-      "task.yaml", trial.text("task.yaml") + "\nmethod: { iterations: 3, selection: margin }")
+    let config = try trial.config(
+      more: "method: { iterations: 3, selection: margin, max_teacher_requests: 136 }")
     let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
     let run = ["run", "--config", config, "--dir"]
     try await trial.comd(more: run + [one, "--workers", "1"])

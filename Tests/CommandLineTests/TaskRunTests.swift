@@ -38,7 +38,9 @@ struct TaskTrial {
   }
 
   /// Writes the settings of a task with choices, for the built-in models.
-  func config(_ name: String = "task", teacher: String? = nil, task: String = "") throws -> String {
+  func config(_ name: String = "task", teacher: String? = nil, task: String = "", more: String = "")
+    throws -> String
+  {
     let local = "path: \(Self.models)/teacher, chat_template: plain"
     return try folder.write(
       name + ".yaml",
@@ -50,6 +52,7 @@ struct TaskTrial {
       data: { images: \(images) }
       task: { \(task) prompt: "what covers the ground ?", choices: [sand, water, grass, stars] }
       finetune: { learning_rate: 1e-3, save_steps: 10 }
+      \(more)
       """)
   }
 
@@ -140,7 +143,8 @@ struct TaskRunTests {
     defer { server.close() }
     let teacher = "endpoint: \(server.url), model: m, price: { input: 1000, output: 0 }"
     let first = [
-      "run", "--config", try trial.config(teacher: teacher, task: "max_teacher_requests: 80,"),
+      "run", "--config",
+      try trial.config(teacher: teacher, more: "method: { max_teacher_requests: 80 }"),
       "--dir", trial.folder.path("first"),
     ]
     let preview = try await trial.comd(more: first + ["--preview"])

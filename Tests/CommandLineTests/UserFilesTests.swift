@@ -1,5 +1,6 @@
 import ClusterFixtures
 import Foundation
+import ComdSettings
 import TestSupport
 import Testing
 

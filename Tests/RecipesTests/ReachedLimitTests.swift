@@ -73,7 +73,7 @@ struct ReachedLimitTests {
   @Test("does not blame the teacher for the images that it was not asked about")
   func verdict() async throws {
     let inputs = try TinyInputs(
-      images: 100, isClassifier: false, task: "max_teacher_requests: 100")
+      images: 100, isClassifier: false, limit: 100)
     let run = try MemoryRun(inputs, Workers(limit: 70))
     let notes = try #require(try await run.finish().verdict).notes
     #expect(notes.contains { $0.contains("has reached its limit of 70 requests, and 30 images") })

@@ -48,18 +48,18 @@ enum Scenario: CaseIterable, Sendable {
         method: "iterations: 3, selection: margin, max_teacher_requests: 40")
     case .taskWithVLM:
       try TinyInputs(
-        images: 70, isClassifier: false, task: "max_teacher_requests: 50",
+        images: 70, isClassifier: false, limit: 50,
         method: "iterations: 2, selection: margin")
     case .taskWithClassifier:
       try TinyInputs(
-        images: 70, isClassifier: true, task: "max_teacher_requests: 50", method: "iterations: 2")
+        images: 70, isClassifier: true, limit: 50, method: "iterations: 2")
     case .activeLearning:
       try TinyInputs(
-        images: 100, isClassifier: true, task: "max_teacher_requests: 75",
+        images: 100, isClassifier: true, limit: 75,
         method: "iterations: 3, selection: margin")
     case .labeling:
       try TinyInputs(
-        images: 360, isClassifier: true, task: "max_teacher_requests: 1000",
+        images: 360, isClassifier: true, limit: 1000,
         method: "iterations: 3, selection: margin")
     }
   }
@@ -212,7 +212,7 @@ struct ResumptionTests {
 
   @Test("corrects a classifier's imported answer about an image whose features were wrong")
   func wrongValidationFeatures() async throws {
-    let inputs = try TinyInputs(images: 70, isClassifier: true, task: "")
+    let inputs = try TinyInputs(images: 70, isClassifier: true)
     let sound = try MemoryRun(inputs)
     try await sound.finish()
     let evaluation = try #require(sound.events.jobs.last { $0.role == .student })

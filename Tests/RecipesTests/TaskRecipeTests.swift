@@ -36,7 +36,7 @@ struct TaskRecipeTests {
 
   @Test("ends after the first iteration if no image is left to select")
   func exhausted() async throws {
-    let inputs = try TinyInputs(images: 20, isClassifier: false, task: "", method: "iterations: 2")
+    let inputs = try TinyInputs(images: 20, isClassifier: false, method: "iterations: 2")
     let run = try MemoryRun(inputs)
     #expect(try await run.finish().ends(with: .exhausted(afterIteration: 1)))
     #expect(run.events.phases == firstPhases + [.finished])
@@ -98,7 +98,7 @@ struct TaskRecipeTests {
 
   @Test("skips an unreadable image, even if the features of all others are in the ledger")
   func unreadableImage() async throws {
-    let inputs = try TinyInputs(images: 30, isClassifier: true, task: "")
+    let inputs = try TinyInputs(images: 30, isClassifier: true)
     let first = try MemoryRun(inputs)
     first.workers.reply = { job in
       job.request.image == TinyInputs.image(0) && job.role == .student ? nil : job.plausibleResult

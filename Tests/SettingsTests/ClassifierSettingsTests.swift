@@ -5,7 +5,7 @@ import Testing
 @Suite("The settings of a classifier")
 struct ClassifierSettingsTests {
   private func parse(student: String? = nil, task: String = "choices: [a, b]", _ more: String = "")
-    throws(SettingsError) -> RunSettings
+    throws -> RunSettings
   {
     try RunSettings.parse(
       """

@@ -1,4 +1,5 @@
 import ComdSettings
+import Testing
 
 /// The example of the project's manual.
 let example = """
@@ -33,11 +34,13 @@ let least = """
 
 /// The problems in a config text, if any.
 func problems(_ text: String, inputs: RunSettings.Inputs = .unchecked) -> [SettingsProblem] {
-  do throws(SettingsError) {
+  do {
     _ = try RunSettings.parse(text, file: "/there/cluster.yaml", inputs: inputs)
     return []
   } catch {
-    return error.problems
+    let settingsError = error as? SettingsError
+    #expect(settingsError != nil, "\(error)")
+    return settingsError?.problems ?? []
   }
 }
 

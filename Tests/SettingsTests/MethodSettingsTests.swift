@@ -35,11 +35,11 @@ struct MethodSettingsTests {
 
   @Test("have a resolution for the teacher and for the student, which are saved")
   func resolutions() throws {
-    let text = least.replacing("path: t", with: "path: t, resolution: auto")
+    let text = least.replacing("path: t", with: "path: t, resolution: 64")
       .replacing("path: s", with: "path: s, resolution: 512")
     let saved = try RunSettings.parse(read("", in: text).redacted, file: "/a.yaml")
-    #expect(saved.models.teacher.resolution == .auto)
-    #expect(try read("").studentResolution == .original)
+    #expect(saved.models.teacher.resolution == .pixels(64))
+    #expect(try read("").studentResolution == .auto)
     #expect(saved.studentResolution == .pixels(512))
   }
 

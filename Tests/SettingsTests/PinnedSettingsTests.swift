@@ -24,17 +24,25 @@ struct PinnedSettingsTests {
     #expect(Set(all).count == 1 && values([.query]) != all[0])
   }
 
-  @Test("do not depend on the request limit, or on whether there is one")
+  @Test("do not include the request limit")
   func limit() throws {
     func pinned(_ section: String) throws -> [String: String] {
       let models = "models: { teacher: { path: t }, student: { path: s } }\n"
       return try RunSettings.parse(models + section, file: "/a.yaml").pinnedValues
     }
-    let instructions = "data: { instructions: q, images: i }\nmethod: { seed: 1"
-    let task = "data: { images: i }\ntask: { prompt: which"
-    for start in [instructions, task] {
-      #expect(try pinned(start + " }") == pinned(start + ", max_teacher_requests: 50 }"))
+    let limit = "\nmethod: { max_teacher_requests: 50 }"
+    for run in ["data: { instructions: q, images: i }", "data: { images: i }\ntask: { prompt: a }"]
+    {
+      #expect(try pinned(run) == pinned(run + limit))
     }
+  }
+
+  @Test("name files without their folders, so that a run can move")
+  func moved() throws {
+    let pinned = try ["/a/cluster.yaml", "/b/cluster.yaml"].map {
+      try RunSettings.parse(example, file: $0).pinnedValues
+    }
+    #expect(pinned[0] == pinned[1])
   }
 
   @Test("have one key per value, so that adding a setting does not affect the others")

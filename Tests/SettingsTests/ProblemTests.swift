@@ -12,8 +12,8 @@ struct ProblemTests {
     #expect(found.map(\.line) == [10])
     #expect(found.map(\.key) == ["method.threshhold"])
     let known = [
-      "preset", "iterations", "temperature", "seed", "max_teacher_requests", "turns", "answers",
-      "selection", "candidates_per_answer", "scores", "threshold", "check_judge", "judge_attempts",
+      "preset", "max_teacher_requests", "iterations", "selection", "candidates_per_answer", "seed",
+      "temperature", "turns", "answers", "scores", "threshold", "check_judge", "judge_attempts",
       "min_new_instructions", "duplicates",
     ]
     #expect(found.first?.kind == .unknownKey(nearest: "threshold", allowed: known))
@@ -34,11 +34,11 @@ struct ProblemTests {
     #expect(found.first?.line == 7)
   }
 
-  @Test("an endpoint without a model does not make its other keys unknown")
+  @Test("a judge's endpoint without a model does not make its other keys unknown")
   func endpointWithoutModel() {
-    let teacher = "{ endpoint: 'http://h/v1', api_key: env:KEY, max_concurrency: 2 }"
-    let found = problems(least.replacing("{ path: t }", with: teacher))
-    #expect(found.map(\.key) == ["models.teacher.model"])
+    let judge = "  judge: { endpoint: 'http://h/v1', api_key: env:KEY, max_concurrency: 2 }\n"
+    let found = problems(least.replacing("data:", with: judge + "data:"))
+    #expect(found.map(\.key) == ["models.judge.model"])
   }
 
   @Test("aliases that double the size with each line are refused")
@@ -76,9 +76,9 @@ struct ProblemTests {
     #expect((found.first?.line ?? 0) >= 8)
   }
 
-  @Test("a file that is empty or a list is reported as not being a mapping")
+  @Test("a file that is a word or a list is reported as not being a mapping")
   func noMapping() {
-    for text in ["", "# nothing\n", "- 1\n", "hello\n"] {
+    for text in ["- 1\n", "hello\n"] {
       #expect(problems(text).map(\.line) == [1])
       guard case .badValue(_, "a mapping of keys to values") = problems(text).first?.kind else {
         Issue.record("\(problems(text))")
@@ -89,11 +89,12 @@ struct ProblemTests {
 
   @Test("a missing required key is reported once, at its section")
   func missing() {
-    #expect(problems("run: a\n").map(\.key) == ["data", "models"])
-    let found = problems(
-      "models:\n  teacher: { path: t }\n  student:\n    precision: f32\ndata: {}\n")
-    #expect(found.map(\.key) == ["models.student.path", "data.images", "data.instructions"])
-    #expect(found.map(\.line) == [3, 5, 5])
+    for text in ["", "# nothing\n", "run: a\n"] {
+      #expect(problems(text).map(\.key) == ["data.images", "models.teacher"])
+    }
+    let found = problems("models:\n  student: s\n  teacher:\n    precision: f32\ndata: {}\n")
+    #expect(found.map(\.key) == ["models.teacher.path", "data.images"])
+    #expect(found.map(\.line) == [3, 5])
     #expect(problems(adding: "evaluate:\n  - path: x\n").map(\.key) == ["evaluate[0].name"])
     #expect(problems(adding: "evaluate:\n  - path: x\n").map(\.line) == [8])
   }
@@ -218,14 +219,14 @@ struct ProblemTests {
       data: { instructions: i.json, images: i }
       """)
     #expect(found.map(\.key) == ["models.student.precision"])
-    #expect(found.first.map { "\($0)".contains("one of: auto, f32, bf16;") } == true)
+    #expect(found.first.map { "\($0)".contains("auto, or one of: f32, bf16;") } == true)
   }
 
   @Test("LoRA is rejected in pretraining, with other trainable parts, and for unknown modules")
   func adapters() {
     let pretraining = problems(adding: "pretrain:\n  lora: { r: 4 }\n")
     #expect(pretraining.map(\.key) == ["pretrain.lora"] && pretraining.map(\.line) == [8])
-    #expect(pretraining.first?.description.contains("put lora under finetune") == true)
+    #expect(pretraining.first?.description.contains("did you mean 'finetune.lora'") == true)
     for trained in ["all", "projector"] {
       let both = problems(adding: "finetune:\n  lora: {}\n  trainable: \(trained)\n")
       #expect(both.map(\.key) == ["finetune.trainable"] && both.map(\.line) == [9])
@@ -266,7 +267,7 @@ struct ProblemTests {
     #expect(found.map(\.line) == [1, 3, 3, 4, 4, 5, 6, 6])
     #expect(
       found.map(\.key) == [
-        "rum", "models.teacher.paht", "models.teacher.path",
+        "rum", "models.teacher", "models.teacher.paht",
         "models.student.chat_template", "models.student.precision", "data", "finetune.bach_size",
         "finetune.num_train_epochs",
       ])

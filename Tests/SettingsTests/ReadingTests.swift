@@ -42,20 +42,9 @@ struct ReadingTests {
     #expect(problems(text).allSatisfy { $0.description.contains("comd model convert") })
   }
 
-  @Test("that is minimal has the paper's defaults")
+  @Test("that is minimal has no captions or benchmarks, and the fallback chat templates")
   func defaults() throws {
     let settings = try RunSettings.parse(least, file: "/there/cluster.yaml")
-    #expect(settings.method.iterations == 4)
-    #expect(settings.method.threshold == 0.33)
-    #expect(settings.method.temperature == 0.5)
-    for (arguments, rate) in [(settings.pretrain, 2e-3), (settings.finetune, 2e-5)] {
-      #expect(arguments.batch == 16)
-      #expect(arguments.learningRate == rate)
-      #expect(arguments.warmupRatio == 0.03)
-      #expect(arguments.epochs == 1)
-    }
-    #expect(settings.pretrain.trained == .projector)
-    #expect(settings.finetune.trained == .projectorAndLanguage)
     #expect(settings.data.captions == nil)
     #expect(settings.evaluate.isEmpty)
     #expect(settings.models.teacher.chatTemplate == .vicunaV1)
@@ -72,7 +61,8 @@ struct ReadingTests {
           instructions_per_image: 7
         run: r-1
         coordinator: { control: "tcp://[::1]:0", bulk: "tcp://h:2", dashboard: none }
-        method: { iterations: 0, threshold: 1, temperature: 0, judge_attempts: 1,
+        method: { max_teacher_requests: none, iterations: 0, threshold: 1, temperature: 0,
+                  judge_attempts: 1,
                   seed: 18446744073709551615, turns: split, answers: references, scores: written,
                   duplicates: rouge-l }
         filters: { repetition: false, truncated: true, confidence: 0.25, command: "./keep.py" }
@@ -103,14 +93,13 @@ struct ReadingTests {
     #expect(settings.filters.thresholds.keys.sorted() == ["confidence", "refusal", "truncated"])
     #expect(settings.filters.thresholds["confidence"] == 0.25)
     #expect(settings.filters.command == "./keep.py")
-    #expect(settings.finetune.seed == .max)
     #expect(settings.maxTokens.answer == 1)
     #expect(settings.maxTokens.judge == 2)
     #expect(settings.maxTokens.instruction == 3)
     var finetune = TrainingArguments(
       batch: 2, learningRate: 1.5e-3, warmupRatio: 0, epochs: 3, weightDecay: 0.1, beta1: 0.8,
       beta2: 0.98, epsilon: 1e-6, maxGradNorm: 0, trained: .all, virtualRanks: 4,
-      checkpointEvery: 7, seed: .max)
+      checkpointEvery: 7, seed: 1)
     finetune.gradientCheckpointing = true
     finetune.optimizerReplicas = 1
     finetune.gradientFormat = .bf16
@@ -144,36 +133,6 @@ struct ReadingTests {
     #expect(try method("preset: standard") == method(""))
   }
 
-  @Test("that `comd init` writes has every key and parses to the defaults")
-  func template() throws {
-    let text = RunSettings.template(run: "trial")
-    let settings = try RunSettings.parse(text, file: "/there/cluster.yaml")
-    let models = ModelsSettings(
-      teacher: .teacher(path: "/there/models/teacher"),
-      student: .student(path: "/there/models/student"))
-    var data = DataSettings(
-      instructions: "/there/data/instructions.json", images: "/there/data/images")
-    data.captions = "/there/data/captions.json"
-    #expect(settings == RunSettings(run: "trial", models: models, data: data))
-
-    // Every known key appears in the text, set or commented out.
-    for section in ["", "coordinator", "method", "max_new_tokens", "finetune", "timing"] {
-      let invalidMessage = section.isEmpty ? "qqqqqq: 1\n" : "\(section): { qqqqqq: 1 }\n"
-      guard case .unknownKey(_, let allowed) = problems(adding: invalidMessage).first?.kind else {
-        Issue.record("an unknown key in '\(section)' is not reported")
-        continue
-      }
-      for key in allowed { #expect(text.contains("\(key):"), "\(section).\(key)") }
-    }
-    for key in [
-      "lora", "r", "lora_alpha", "target_modules", "max_instructions", "max_captions", "name",
-      "path",
-      "limit", "max_invalid_fraction", "encoding", "image_roots",
-    ] {
-      #expect(text.contains("\(key):"), "\(key)")
-    }
-  }
-
   @Test("configures LoRA with r, lora_alpha and target_modules, each with a default")
   func adapters() throws {
     func read(_ lora: String) throws -> LoRAConfig? {
@@ -186,11 +145,6 @@ struct ReadingTests {
     #expect(
       try read("{ r: 4, lora_alpha: 0.5, target_modules: [down_proj, q_proj] }")
         == LoRAConfig(rank: 4, alpha: 0.5, targets: [.query, .down]))
-    // The template's example works once it is uncommented.
-    let text = RunSettings.template().replacing("  # lora:", with: "  lora:")
-      .replacing("  #         target_modules:", with: "          target_modules:")
-    let settings = try RunSettings.parse(text, file: "/c.yaml")
-    #expect(settings.finetune.adapters == LoRAConfig() && settings.pretrain.adapters == nil)
   }
 
   @Test("has paths relative to its folder, not to the working directory")

@@ -36,13 +36,15 @@ struct ShippedExamplesTests {
     #expect(settings.isExternal(.student) == (settings.engine?.train != nil))
   }
 
-  @Test("in the repository's root is what `comd init` writes")
+  @Test("in the repository's root is what `comd init --preset paper` writes")
   func template() throws {
     let file = repository.appending(path: "cluster.yaml")
-    let wanted = RunSettings.template()
+    var given = GivenSettings()
+    given.set("method.preset", to: "paper")
+    let wanted = try given.template()
     #expect(
       try String(contentsOf: file, encoding: .utf8) == wanted,
-      "write it anew: comd init --dir NEW, then its cluster.yaml")
+      "write it anew: comd init --preset paper --dir NEW, then its cluster.yaml")
   }
 
   @Test("is covered by these tests")

@@ -43,20 +43,6 @@ struct TaskSettingsTests {
       ])
   }
 
-  @Test(
-    "train LoRA adapters, unless something else is asked for, and keep that when written again",
-    arguments: [
-      ("", true), ("finetune: { lora: { r: 4 } }", true), ("finetune: { lora: false }", false),
-      ("finetune: { trainable: all, early_stopping: false }", false),
-    ])
-  func lora(more: String, usesLoRA: Bool) throws {
-    let settings = try RunSettings.parse(freeText + more, file: "/cluster.yaml")
-    #expect((settings.finetune.adapters != nil) == usesLoRA)
-    #expect((settings.finetune.learningRate > 2e-4) == usesLoRA)
-    #expect(
-      try RunSettings.parse(settings.redacted, file: "/b.yaml").finetune == settings.finetune)
-  }
-
   @Test("differ from those of the loop, whose limit may cover a judge")
   func judgeUnderLimit() throws {
     let loop = """

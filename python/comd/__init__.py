@@ -17,7 +17,6 @@ from comd._errors import ComdError, DatasetError, ImageError, ImageWarning
 from comd._evaluation import ClassMetrics, Evaluation
 from comd._loading import load
 from comd._options import (
-    EndpointOptions,
     InferenceOptions,
     LabelOptions,
     LoadOptions,
@@ -28,28 +27,41 @@ from comd._options import (
 )
 from comd._process import executable
 from comd._results import Labeling, Prediction, Report
+from comd._settings import (
+    AnsweringSettings,
+    EndpointSettings,
+    InstructionsSettings,
+    PlanSettings,
+    StudentSettings,
+    VerdictSettings,
+)
 from comd._student import Student
 
 __all__ = [
+    "AnsweringSettings",
     "ClassMetrics",
     "ComdError",
     "DatasetError",
-    "EndpointOptions",
+    "EndpointSettings",
     "Evaluation",
     "ExportedDataset",
     "ImageError",
     "ImageWarning",
     "InferenceOptions",
+    "InstructionsSettings",
     "LabelOptions",
     "Labeling",
     "LoadOptions",
+    "PlanSettings",
     "PredictOptions",
     "Prediction",
     "Report",
     "RunOptions",
     "Student",
+    "StudentSettings",
     "TaskOptions",
     "TrainingOptions",
+    "VerdictSettings",
     "executable",
     "export_dataset",
     "label",

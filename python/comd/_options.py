@@ -1,112 +1,69 @@
 """The keyword arguments of the commands, and how each is written on the command line.
 
-The program has the defaults, and validates the values. None always selects the default.
+`_settings.py` has those that set a key of the config file. The program has the defaults, and
+validates the values. None always selects the default.
 """
 
 import difflib
 import json
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal
 
 from comd._images import StrPath
+from comd._settings import (
+    REMOVED,
+    REPEATED,
+    SWITCHES,
+    AnsweringSettings,
+    EndpointSettings,
+    InstructionsSettings,
+    PlanSettings,
+    StudentSettings,
+    VerdictSettings,
+)
 
 
-class EndpointOptions(TypedDict, total=False):
-    """How a teacher is asked.
-
-    Attributes:
-        teacher_model: the model's name, if the endpoint serves several.
-        teacher_api_key: where the endpoint's API key is, as `env:NAME` or `file:PATH`.
-        teacher_price: the prices of a million input and output tokens, such as `(2, 8)`.
-        budget: the most that the endpoint may cost, over all reruns. It needs `teacher_price`.
-        max_teacher_requests: the request limit, over all reruns.
-        teacher_extra_body: further fields of each request; a value of None removes one.
-        teacher_resolution: the longer side, in pixels, to which the teacher's images are reduced.
-    """
-
-    teacher_model: str | None
-    teacher_api_key: str | None
-    teacher_price: tuple[float, float] | None
-    budget: float | None
-    max_teacher_requests: int | None
-    teacher_extra_body: Mapping[str, Any] | None
-    teacher_resolution: int | Literal["original"] | None
-
-
-class TaskOptions(TypedDict, total=False):
-    """How images are read and answered.
+class TaskOptions(AnsweringSettings, total=False):
+    """How images are read and answered. This includes `AnsweringSettings`.
 
     Attributes:
         choices_file: a text file with one allowed answer on each line, instead of `choices`.
-        max_new_tokens: the maximum number of tokens in an answer.
-        calibration: False turns off the correction of choices for the model's bias.
-        pixel_range: the 16-bit values that become black and white, such as `(0, 4095)`.
-        alpha: whether an alpha channel is transparency, or a band that is ignored.
-        allow_blank_images: whether to ask the teacher even if most images are blank.
     """
 
     choices_file: StrPath | None
-    max_new_tokens: int | None
-    calibration: bool | None
-    pixel_range: tuple[int, int] | None
-    alpha: Literal["blend", "ignore"] | None
-    allow_blank_images: bool | None
 
 
-class TrainingOptions(EndpointOptions, TaskOptions, total=False):
-    """How a student is trained. This includes `EndpointOptions` and `TaskOptions`.
+class TrainingOptions(EndpointSettings, PlanSettings, StudentSettings, TaskOptions, total=False):
+    """How a student is trained.
+
+    This includes `EndpointSettings`, `PlanSettings`, `StudentSettings` and `TaskOptions`.
 
     Attributes:
-        student: a model folder, GGUF file or Hub ID. A vision encoder, also as
-            `MODEL:PIXELS:LAYERS`, becomes a classifier.
-        describe: for a classifier, what classes look like, such as `{"PET": "a plastic bottle"}`.
-        iterations: how many times the teacher is asked and the student is trained.
-        selection: how later iterations choose their images.
-        group_by: what stays on one side of the validation split.
-        validation_size: how many images or instructions are kept out of training.
-        resolution: the student's image resolution in pixels, or as for `--resolution`.
-        learning_rate: the peak learning rate of fine-tuning.
-        seed: the seed of the split, of training and of sampling.
+        config: a config file with the run's settings. The other arguments override its keys.
+        set: values for any keys of a config file, such as `{"finetune.batch_size": 8}`.
         results_from: the folder of another run, whose answers are reused. They count toward
             `max_teacher_requests`; with 0, the teacher gets no request.
         workers: the number of worker processes.
         verbose: whether to show the logs of the coordinator and the workers.
     """
 
-    student: StrPath | None
-    describe: Mapping[str, str] | None
-    iterations: int | None
-    selection: Literal["random", "margin"] | None
-    group_by: Literal["auto", "folder", "none"] | None
-    validation_size: int | None
-    resolution: int | str | None
-    learning_rate: float | None
-    seed: int | None
+    config: StrPath | None
+    set: Mapping[str, Any] | None
     results_from: StrPath | None
     workers: int | None
     verbose: bool | None
 
 
-class RunOptions(TrainingOptions, total=False):
-    """The options of `run` and `preview`. This includes `TrainingOptions`.
+class RunOptions(TrainingOptions, VerdictSettings, InstructionsSettings, total=False):
+    """The options of `run` and `preview`.
+
+    This includes `TrainingOptions`, `VerdictSettings` and `InstructionsSettings`.
 
     Attributes:
-        target: the agreement with the teacher at which the verdict is `good-enough`.
-        instructions: a dataset of instructions, for a run without a prompt.
-        captions: captioned images, for projector pretraining and for new instructions.
-        instructions_per_image: how many instructions the teacher generates for an image.
-        preset: for a run without a prompt, the method of the paper, or prompts for a small teacher.
-        config: the run's config file, instead of the options that describe the run.
         threads: the number of threads of each worker.
     """
 
-    target: float | None
-    instructions: StrPath | None
-    captions: StrPath | None
-    instructions_per_image: int | None
-    preset: Literal["standard", "paper", "small-teacher"] | None
-    config: StrPath | None
     threads: int | None
 
 
@@ -120,13 +77,14 @@ class LabelOptions(TrainingOptions, total=False):
     cluster: StrPath | None
 
 
-class InferenceOptions(EndpointOptions, total=False):
-    """How a model answers. This includes `EndpointOptions`.
+class InferenceOptions(EndpointSettings, total=False):
+    """How a model answers. This includes `EndpointSettings`.
 
     Attributes:
         fallback: the teacher that answers where the student is unsure: a model or a URL.
         agreement: the agreement with the teacher that the fallback has to reach.
         teacher_answers: the file that keeps the fallback's answers, to train the next student.
+        max_teacher_requests: the request limit for an endpoint, over all reruns.
         threads: the number of compute threads.
         pin: whether to pin each thread to its own CPU core.
         precision: the precision of matrix multiplication.
@@ -135,6 +93,7 @@ class InferenceOptions(EndpointOptions, total=False):
     fallback: StrPath | None
     agreement: float | None
     teacher_answers: StrPath | None
+    max_teacher_requests: int | None
     threads: int | None
     pin: bool | None
     precision: Literal["auto", "f32", "bf16", "int8", "w8a8"] | None
@@ -172,6 +131,8 @@ def require_known(options: Mapping[str, object], declaration: type) -> None:
     """Raises `TypeError` for a keyword that is not declared, as Python does for a signature."""
     known = declaration.__annotations__
     for name in options:
+        if name in REMOVED and name not in known:
+            raise TypeError(f"the keyword argument {name!r} was removed: {REMOVED[name]}")
         if name not in known:
             similar = difflib.get_close_matches(name, known, n=1)
             hint = f"did you mean {similar[0]!r}?" if similar else f"see {declaration.__name__}"
@@ -184,8 +145,8 @@ def flags(options: Mapping[str, Any]) -> Iterator[str]:
         flag = "--" + name.replace("_", "-")
         if value is True:
             yield flag
-        elif value is False and name == "calibration":  # the only flag that is on by default
-            yield "--no-calibration"
+        elif value is False and name in SWITCHES:
+            yield flag.replace("--", "--no-")
         elif value is not False and value is not None:
             yield from (f"{flag}={text}" for text in option_values(name, value))
 
@@ -196,10 +157,12 @@ def option_values(name: str, value: Any) -> list[str]:
         return [os.fspath(value)]
     if name == "choices":
         return [csv_line(value)]
-    if name == "labels":
+    if name == "set":
+        return [f"{key}={setting_text(setting)}" for key, setting in value.items()]
+    if name == "recall" or name in REPEATED:
+        if isinstance(value, Mapping):
+            return [f"{choice}={text}" for choice, text in value.items()]
         return [os.fspath(file) for file in value]
-    if name in ("recall", "describe"):
-        return [f"{choice}={text}" for choice, text in value.items()]
     if name in PAIR_SEPARATORS:
         if not isinstance(value, list | tuple) or len(value) != 2:
             raise TypeError(f"{name} takes a pair of numbers, not {value!r}")
@@ -210,6 +173,13 @@ def option_values(name: str, value: Any) -> list[str]:
         # Of a repeated option, the program would use only the last value.
         raise TypeError(f"{name} takes one value, not {value!r}")
     return [str(value)]
+
+
+def setting_text(value: Any) -> str:
+    """Writes a value for `--set`. JSON is also YAML."""
+    if isinstance(value, str | os.PathLike):
+        return str(os.fspath(value))
+    return json.dumps(value, ensure_ascii=False, default=os.fspath)
 
 
 def csv_line(choices: Iterable[object]) -> str:

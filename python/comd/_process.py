@@ -67,7 +67,7 @@ def start(
         stdout=stdout,
         stderr=subprocess.PIPE,
         cwd=cwd,
-        env=os.environ | {"COMD_LOG_FORMAT": "json"},
+        env=os.environ | {"COMD_LOG_FORMAT": "json", "COMD_OPTION_NAMES": "python"},
         start_new_session=is_detached,
     )
 

@@ -8,7 +8,9 @@ import unittest
 
 import comd
 import launcher
+import references
 from comd._options import flags
+from comd._settings import SWITCHES
 
 
 def options_of(command):
@@ -24,7 +26,8 @@ def options_of(command):
 class OptionTests(unittest.TestCase):
     def test_the_keywords_are_the_options_of_the_commands(self):
         not_options = {"model", "images", "label_column", "options", "providers", "cpu_fallback"}
-        not_keywords = {"help", "version", "json", "images", "no_calibration", "format"}
+        not_keywords = {"help", "version", "json", "images", "format"}
+        not_keywords |= {"no_" + name for name in SWITCHES}
         for function, declaration, command, unavailable in [
             (comd.run, comd.RunOptions, "run", {"preview"}),
             (comd.preview, comd.RunOptions, "run", {"preview"}),
@@ -36,6 +39,18 @@ class OptionTests(unittest.TestCase):
             options = options_of(command) - not_keywords - unavailable
             self.assertEqual(keywords - not_options, options, function.__name__)
 
+    def test_the_generated_keywords_are_current(self):
+        name = "python/comd/_settings.py"
+        self.assertEqual((launcher.TOP / name).read_text(), references.generate(name, "comd"))
+
+    def test_an_invalid_setting_is_named_by_its_keyword(self):
+        with self.assertRaisesRegex(comd.ComdError, "`group_by`: only for a run with `prompt`"):
+            comd.run(teacher=".", images=".", group_by="none")
+
+    def test_a_removed_keyword_names_its_replacement(self):
+        with self.assertRaisesRegex(TypeError, "was removed: a classifier's encoder is frozen"):
+            comd.run(finetune_encoder=True)
+
     def test_python_values_are_written_as_the_program_reads_them(self):
         for name, value, expected in [
             ("teacher_price", (2, 0.5), ["--teacher-price=2,0.5"]),
@@ -44,6 +59,11 @@ class OptionTests(unittest.TestCase):
             ("choices", set("dbeac"), ['--choices="a","b","c","d","e"']),
             ("calibration", False, ["--no-calibration"]),
             ("pin", False, []),
+            (
+                "set",
+                {"run": "a", "pretrain.betas": [0, 0.9]},
+                ["--set=run=a", "--set=pretrain.betas=[0, 0.9]"],
+            ),
             ("seed", 0, ["--seed=0"]),
             (
                 "teacher_extra_body",

@@ -3,6 +3,7 @@ import ComdExecutors
 import ComdFormats
 import Foundation
 import ComdRecipes
+import ComdSettings
 import ComdTasks
 
 /// A few images of a folder, which are looked at before any model is asked about them.
@@ -40,14 +41,17 @@ struct FolderSample: Sendable {
 
   /// Checks that most images show something, as the models would see them.
   ///
-  /// - Throws: `ComdError.invalidInput` if they do not.
+  /// - Throws: `SettingsError` if they do not.
   func requireContent(_ mapping: PixelMapping, _ reporter: Reporter) throws {
     guard let blank = blankMajority(mapping) else { return }
     guard blank.count >= Self.blankImagesMin else { return reporter.warning(blank.description) }
-    throw ComdError.invalidInput(
-      "\(blank.description), so the teacher is not asked about them. Check the files; for images "
-        + "with 16 bits or an alpha channel, see --pixel-range and --alpha. If they are meant to "
-        + "be blank, pass --allow-blank-images")
+    throw SettingsError(
+      key: "",
+      """
+      \(blank.description), so the teacher is not asked about them. Check the files; for images \
+      with 16 bits or an alpha channel, see \(key: "task.pixel_range") and \(key: "task.alpha"). \
+      If they are meant to be blank, pass \(key: "task.allow_blank_images")
+      """)
   }
 
   /// Nil unless more than half of the readable images are blank.

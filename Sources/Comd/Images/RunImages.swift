@@ -14,7 +14,7 @@ extension RunSettings {
   /// images show something.
   ///
   /// - Parameter earlier: the run of `--results-from`.
-  /// - Throws: `ComdError.invalidInput` if most images are blank.
+  /// - Throws: `SettingsError` if most images are blank.
   mutating func inspectImages(in store: RunStore, after earlier: String?, _ reporter: Reporter)
     throws
   {

@@ -1,4 +1,5 @@
 public import ComdExecutors
+import ComdSettings
 public import ComdTasks
 
 /// Answers a task for every image of a folder, at a certified agreement with the teacher and with
@@ -33,12 +34,12 @@ public func label(
   workers: Int = 1, threads: Int = defaultThreads(), onEvent: @escaping EventHandler = { _ in }
 ) async throws(ComdError) -> LabelSummary {
   try Run.requireValid(workers: workers)
-  let reporter = Reporter.forLibrary(onEvent)
+  let reporter = Reporter(onEvent)
   let targets = CertificateTargets(agreement: agreement, recall: recall)
   return try await libraryCall {
     try InferenceOptions(threads: threads).requireValid()
     let labeling = try await onOwnThread {
-      let folder = try Labeling.runFolder(named: folder, images: options.images, out: output)
+      let folder = try Labeling.runFolder(named: folder, images: options.images ?? "", out: output)
       try requirePrivate(runFolder: folder, reporter)
       return try Labeling(
         options, targets: targets, folder: folder, resultsFrom: resultsFrom, out: output,

@@ -21,14 +21,15 @@ package struct Labeling: Sendable {
   ) throws {
     try Self.requireValid(targets, for: options)
     self.out = try AnswerOutput(
-      out, OutputFormat(format, out: out), of: .label, images: ImageInputs(folder: options.images),
+      out, OutputFormat(format, out: out), of: .label,
+      images: ImageInputs(folder: options.images ?? ""),
       choices: options.choices)
     self.targets = targets
     var options = options
     options.defaults = RunOptions.Defaults(
-      maxTeacherRequests: TaskSettings.maxTeacherRequestsRange.upperBound,
+      maxTeacherRequests: RunSettings.noRequestLimit,
       classifierIterations: LabelingPlan.iterations, resumesFromConfig: false)
-    run = try Run(.options(options), folder: folder, resultsFrom: resultsFrom, reporter)
+    run = try Run(options, folder: folder, resultsFrom: resultsFrom, reporter)
   }
 
   /// Runs to the end. The same call resumes the run, or brings its output up to date.
@@ -99,9 +100,11 @@ package struct Labeling: Sendable {
   }
 
   private static func requireValid(_ targets: CertificateTargets, for options: RunOptions) throws {
-    guard options.prompt != nil else { throw ComdError.invalidInput("labeling needs a --prompt") }
+    guard options.prompt != nil else {
+      throw SettingsError(key: "task.prompt", "labeling needs one")
+    }
     guard options.target == nil else {
-      throw ComdError.invalidInput("--target is for a run's verdict; to label, pass --agreement")
+      throw SettingsError(key: "task.target", "only for a run's verdict; labeling has an agreement")
     }
     let fractions = [targets.agreement] + targets.recall.values
     guard fractions.allSatisfy(TaskSettings.agreementRange.contains) else {

@@ -34,26 +34,10 @@ public struct Teacher: Hashable, Sendable {
     self.price = price
   }
 
-  package var isEndpoint: Bool { model.contains("://") || KeySource(written: model) != nil }
+  package var isEndpoint: Bool { EndpointSettings.isEndpoint(model) }
 
   /// Whether it is `--teacher human`. A model folder of that name is `./human`.
   package var isHuman: Bool { model == EndpointSettings.human.url }
-
-  /// Like `endpoint(for:mayBeAway:)`, for the teacher of a run, which may also be a person.
-  func endpointInRun(of task: ImageTask?) throws -> EndpointSettings? {
-    guard isHuman else { return try endpoint(for: task) }
-    guard self == Teacher(model) else {
-      throw ComdError.invalidInput(
-        "--teacher human takes neither --budget nor the other options of a teacher; to limit the "
-          + "number of images, pass --max-teacher-requests")
-    }
-    guard task?.heads != nil else {
-      throw ComdError.invalidInput(
-        "--teacher human needs --prompt with --choices, or with a --schema whose fields are classes"
-      )
-    }
-    return .human
-  }
 
   /// The settings of its endpoint; nil for a local model. Unless `servedModel` is set, it blocks
   /// while the endpoint lists its models.
@@ -94,24 +78,30 @@ public struct Teacher: Hashable, Sendable {
     // In `env:$NAME`, the shell has put the secret itself in place of the name, which gets saved.
     if case .environment = apiKey { _ = try apiKey?.read() }
     if servedModel == nil {
-      let (url, key) = try settings.readCredentials()
-      settings.model = try onlyModel(at: url, key: key, mayBeAway: mayBeAway)
+      settings.model = try Self.onlyModel(of: settings, mayBeAway: mayBeAway)
     }
     return settings
   }
 }
 
 extension Teacher {
-  /// Takes the model name that a run has saved, unless the user has named one.
+  /// The name of the endpoint's only model.
+  ///
+  /// - Parameter mayBeAway: see `endpoint(for:mayBeAway:)`.
+  static func onlyModel(of endpoint: EndpointSettings, mayBeAway: Bool = false) throws -> String {
+    let (url, key) = try endpoint.readCredentials()
+    return try onlyListedModel(at: url, key: key, mayBeAway: mayBeAway)
+  }
+
+  /// Checks the model name that a run found when it started.
   ///
   /// Many servers answer with the model that they have loaded, whatever a request names. So the
   /// endpoint has to list that name still. One that lists nothing passes: it may not be needed.
   ///
   /// - Throws: `invalidInput` if the endpoint lists only other models.
-  mutating func keepServedModel(_ saved: String?) throws {
-    guard isEndpoint, servedModel == nil, let saved else { return }
-    servedModel = saved
-    guard let (url, key) = try? endpoint(for: nil)?.readCredentials() else { return }
+  static func requireStillServed(_ endpoint: EndpointSettings) throws {
+    let saved = endpoint.model
+    guard let (url, key) = try? endpoint.readCredentials() else { return }
     let reply = try? httpGet(
       appending(route: "/models", to: url), key: key, within: .seconds(10), staysOnServer: true)
     let names = modelNames(in: reply?.data ?? Data())
@@ -133,10 +123,7 @@ private func modelNames(in reply: Data) -> [String] {
   return (try? JSONDecoder().decode(Listing.self, from: reply))?.data.map(\.id) ?? []
 }
 
-/// The name of the endpoint's only model.
-///
-/// - Parameter mayBeAway: see `Teacher.endpoint`.
-private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
+private func onlyListedModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
   func unusable(_ problem: String) -> any Error {
     ComdError.invalidInput("the teacher's endpoint \(problem)")
   }

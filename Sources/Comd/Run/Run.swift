@@ -1,5 +1,6 @@
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
+import ComdDistillation
 import ComdDomain
 public import ComdExecutors
 import Foundation
@@ -36,11 +37,6 @@ public struct Run: Sendable {
     let path: String
     /// The run's report has a digest of this text.
     let text: String
-
-    init(reading path: String) throws {
-      self.path = path
-      text = String(decoding: try Data(contentsOf: URL(filePath: path)), as: UTF8.self)
-    }
   }
 
   private static let workersMax = 256
@@ -62,13 +58,13 @@ public struct Run: Sendable {
   /// - Parameter resultsFrom: the folder of another run, whose answers are reused for identical
   ///   requests. They count toward the request limit. To train another student on them without a
   ///   request, pass that run's options with `maxTeacherRequests` set to 0.
-  /// - Throws: `invalidInput`, also if the run was started with other options, or if the folder
-  ///   already has other files and is open to other users.
+  /// - Throws: `invalidSettings`. `invalidInput` if the run was started with other options, or if
+  ///   the folder already has other files and is open to other users.
   public init(
     _ options: RunOptions, folder: String, resultsFrom: String? = nil,
     onEvent: @escaping EventHandler = { _ in }
   ) async throws(ComdError) {
-    self = try await Self.open(.options(options), in: folder, after: resultsFrom, onEvent)
+    self = try await Self.open(options, in: folder, after: resultsFrom, onEvent)
   }
 
   /// Like `init(_:folder:resultsFrom:onEvent:)`, with the settings of a config file.
@@ -76,46 +72,37 @@ public struct Run: Sendable {
     config: String, folder: String, resultsFrom: String? = nil,
     onEvent: @escaping EventHandler = { _ in }
   ) async throws(ComdError) {
-    self = try await Self.open(.config(config), in: folder, after: resultsFrom, onEvent)
+    self = try await Self.open(RunOptions(config: config), in: folder, after: resultsFrom, onEvent)
   }
 
   private static func open(
-    _ source: Source, in folder: String, after earlier: String?, _ onEvent: @escaping EventHandler
+    _ options: RunOptions, in folder: String, after earlier: String?,
+    _ onEvent: @escaping EventHandler
   ) async throws(ComdError) -> Run {
-    let reporter = Reporter.forLibrary(onEvent)
+    let reporter = Reporter(onEvent)
     return try await libraryCall {
       try await onOwnThread {
         try requirePrivate(runFolder: folder, reporter)
-        return try Run(source, folder: folder, resultsFrom: earlier, reporter)
+        return try Run(options, folder: folder, resultsFrom: earlier, reporter)
       }
     }
   }
 
-  package enum Source: Sendable {
-    case options(RunOptions)
-    case config(String)
-  }
-
-  package init(_ source: Source, folder: String, resultsFrom: String?, _ reporter: Reporter) throws
+  package init(_ options: RunOptions, folder: String, resultsFrom: String?, _ reporter: Reporter)
+    throws
   {
     self.folder = folder
     self.resultsFrom = resultsFrom
     self.reporter = reporter
     try RunStore.checkFolder(folder)
     if let resultsFrom { try RunStore.checkFolder(resultsFrom, as: .source) }
-    let configured: RunSettings
-    let configPath: String
-    switch source {
-    case .options(let options):
-      configPath = folder + "/cluster.yaml"
-      configured = try options.save(as: configPath, in: folder, reporter)
-    case .config(let path):
-      configPath = path
-      configured = try RunSettings.load(file: path, inputs: .mustExist)
-      try configured.requireEnoughImages()
-    }
-    configFile = try ConfigFile(reading: configPath)
-    settings = try configured.withModels(of: folder, after: resultsFrom, reporter)
+    let resolved = try options.resolve(in: folder, reporter)
+    try options.save(resolved, in: folder, reporter)
+    let userText = options.given.hasOverrides ? nil : options.given.fileText
+    configFile = ConfigFile(
+      path: options.given.file ?? folder + "/cluster.yaml", text: userText ?? resolved.savedText)
+    reporter.info(resolved.settings.presetAndLimit)
+    settings = try resolved.settings.withModels(of: folder, after: resultsFrom, reporter)
     if settings.hasHumanTeacher, let task = settings.task {
       humanTeacher = HumanTeacher(task.definition, pixelMapping: task.pixelMapping)
     }
@@ -253,6 +240,16 @@ public struct Run: Sendable {
     }
     return Result(
       student: folder + "/student", verdict: report.verdict, reportFile: file, report: report)
+  }
+}
+
+extension RunSettings {
+  /// What a run says when it starts, because these two decide what it does and what it may cost.
+  fileprivate var presetAndLimit: String {
+    let limit = teacherRequestLimit.flatMap {
+      $0 < TaskSettings.maxTeacherRequestsRange.upperBound ? $0 : nil
+    }
+    return "preset: \(method.preset.rawValue); request limit: \(limit?.description ?? "none")"
   }
 }
 

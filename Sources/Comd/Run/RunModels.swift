@@ -24,7 +24,7 @@ extension RunSettings {
     if let store { try settings.inspectImages(in: store, after: earlier, reporter) }
     if classifier != nil { try settings.resolveClassifier(in: store, reporter) }
     try settings.resolveLocalModels(in: store, reporter)
-    settings.fitFineTuningToStudent(reporter)
+    settings.checkLearningRate(reporter)
     try settings.applyPixelMapping()
     try settings.limitTeacher(reporter)
     if classifier == nil, store != nil || task == nil {
@@ -86,9 +86,6 @@ extension RunSettings {
   /// Fetches and checks the configs of a classifier's encoders, and chooses its precisions. The
   /// weights of an encoder are downloaded only when it is tried.
   private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws {
-    if task?.resolution.isAdjusted == true {
-      throw ComdError.invalidInput("--resolution: a classifier neither pads nor trims images")
-    }
     var encoders: [ClassifierSettings.Encoder] = []
     for var encoder in classifier?.encoders ?? [] {
       if let pixels = task?.resolution.side { encoder.pixels = pixels }

@@ -7,13 +7,11 @@ import ComdStore
 import ComdTasks
 import ComdTransformer
 
-// The settings that depend on the student: how it is fine-tuned, and its input.
+// Checks the settings against the student, and gives the student its input.
 
 extension RunSettings {
   /// With fewer images, no split leaves enough to train on.
   private static let taskImagesMin = 16
-  /// A student with fewer parameters gets no LoRA by default.
-  static let loRAParametersMin = 100_000_000
 
   /// The resolution that a run has chosen for `auto`.
   static let resolutionFact = "chosen_resolution"
@@ -29,15 +27,12 @@ extension RunSettings {
     }
   }
 
-  /// A small student has little to adapt, and its weights take little memory to train, so it gets
-  /// no LoRA by default. For a larger one, warns of a learning rate that suits the other method.
-  mutating func fitFineTuningToStudent(_ reporter: Reporter) {
-    guard classifier == nil, let outline = try? ModelOutline(models.student.path)
+  /// Warns of a learning rate that suits the other way of fine-tuning. A small student tolerates a
+  /// much wider range.
+  func checkLearningRate(_ reporter: Reporter) {
+    guard classifier == nil, let outline = try? ModelOutline(models.student.path),
+      ParameterLayout(outline.config).count >= Self.loRAParametersMin
     else { return }
-    if ParameterLayout(outline.config).count < Self.loRAParametersMin {
-      if usesDefaultLoRA { removeLoRA() }
-      return
-    }
     let rate = finetune.learningRate
     let usesLoRA = finetune.adapters != nil
     if usesLoRA, rate < 1e-4 {
@@ -80,9 +75,11 @@ extension RunStore {
   }
 }
 
+private let resolutionKey = SettingsTable.shared.resolution.key
+
 /// The path of a model with this input; `path` itself if nothing has to change.
 ///
-/// - Throws: `ComdError.invalidInput` if the model cannot have this input.
+/// - Throws: `SettingsError` if the model cannot have this input.
 private func student(at path: String, with resolution: TaskSettings.Resolution) throws -> String {
   let outline = try ModelOutline(path)
   guard outline.vlm != nil, case .pixels(let side, let trims, let pads) = resolution else {
@@ -92,21 +89,24 @@ private func student(at path: String, with resolution: TaskSettings.Resolution) 
   let limited = outline.imageProcessor?.limited(toSide: side)
   let processor = limited ?? outline.imageProcessor
   if pads, processor?.paddedTiles == nil {
-    throw ComdError.invalidInput(
-      "--resolution: this student follows the aspect ratio without padding")
+    throw SettingsError(
+      key: resolutionKey, "this student follows the aspect ratio without padding")
   }
   let choosesFromGrids = outline.imageProcessor?.resolutions != nil
   let supportsSide = limited != nil || side == outline.tileSide
   if choosesFromGrids || !supportsSide {
-    throw ComdError.invalidInput(
-      "--resolution \(resolution): this student's resolution cannot be changed; pass `original`")
+    throw SettingsError(
+      key: resolutionKey, "this student's resolution cannot be changed; pass `original`")
   }
   let hasProcessorFile = (try? ImageProcessor.find(in: path)) != nil
   let changesProcessor = trims || pads || processor != outline.imageProcessor
   if changesProcessor, !hasProcessorFile {
-    throw ComdError.invalidInput(
-      "--resolution \(resolution): \(path) has no image processor that could be changed. Convert a "
-        + "GGUF file to a folder with `comd model convert`, or pass `original`")
+    throw SettingsError(
+      key: resolutionKey,
+      """
+      \(path) has no image processor that could be changed. Convert a GGUF file to a folder with \
+      `comd model convert`, or pass `original`
+      """)
   }
   return try limitedModel(path, toSide: side, trims: trims, pads: pads) ?? path
 }
@@ -115,10 +115,13 @@ extension ModelOutline {
   /// Refuses a resolution below the size for which the vision encoder was trained.
   func requireWholeTile(at side: Int) throws {
     guard let tileSide, side < tileSide else { return }
-    throw ComdError.invalidInput(
-      "--resolution \(side) is less than one tile of this student, and comd no longer shrinks "
-        + "vision-language models. Use \(tileSide) or more. If the answers are classes, a "
-        + "classifier (--student auto) is much faster")
+    throw SettingsError(
+      key: resolutionKey,
+      """
+      \(side) is less than one tile of this student, and comd no longer shrinks vision-language \
+      models. Use \(tileSide) or more. If the answers are classes, a classifier is much faster: \
+      set \(key: "models.student") to auto
+      """)
   }
 }
 

@@ -1,13 +1,14 @@
 import Foundation
 import ComdLocations
+import ComdSettings
 
 // Rules for the values of all commands' arguments, so that no option has to repeat them.
 
 /// The flags whose values are text. Any other value may be a path.
-private let textFlags: Set = [
-  "--prompt", "--choices", "--recall", "--system-prompt", "--image-token", "--teacher-model",
-  "--teacher-extra-body", "--served-model-name",
-]
+private let textFlags = Set(
+  ["--set", "--recall", "--system-prompt", "--image-token", "--served-model-name"]
+    + SettingsTable.flags.filter { $0.form != .path && $0.form != .paths }
+    .compactMap { setting in setting.flag.map { "--" + $0.name } })
 
 /// The arguments with paths as the shell means them. Shells do not expand `~` in `--dir=~/run`, and
 /// service files and job scripts may not use a shell at all.
@@ -38,7 +39,11 @@ struct ArgumentSecrets {
 
   init(_ arguments: [String]) {
     found = values(of: arguments).enumerated().compactMap { place, given in
-      let (flag, value) = given
+      var (flag, value) = given
+      if flag == "--set", let parts = value.wholeMatch(of: /([^=]*)=(.*)/) {
+        flag = String(parts.1).replacing("_", with: "-")
+        value = String(parts.2)
+      }
       if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@|[^?\s]+\?[\w-]+=/) != nil {
         let url = RedactedURL(value)
         return url.secrets.isEmpty

@@ -1,14 +1,11 @@
 public import ArgumentParser
 import Comd
-public import ComdDistillation
-import ComdDomain
+public import ComdDomain
 import Foundation
 public import ComdSettings
 import ComdStore
 
 extension FloatFormat: ExpressibleByArgument {}
-extension SelectionRule: ExpressibleByArgument {}
-extension MethodPreset: ExpressibleByArgument {}
 
 extension Endpoint: ExpressibleByArgument {
   public init?(argument: String) { self.init(authority: argument[...]) }

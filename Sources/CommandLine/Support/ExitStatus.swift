@@ -40,8 +40,10 @@ func report(
     let isFailure = error.status != .runFinished && error.status != .runStopped
     log("comd: \(error.message)", isFailure ? .error : .info)
     return error.status
-  case let error as SettingsError:
-    log(error.description, .error)
+  case let error as SettingsError, ComdError.invalidSettings(let error):
+    // A problem in a file starts with its place, as a compiler's does.
+    let lines = error.problems.map { ($0.file == nil ? "comd: " : "") + $0.text(settingSpelling) }
+    log(lines.joined(separator: "\n"), .error)
     return .usage
   case let error as WorkerError where error.isRefusal:
     log("comd: \(error)", .error)
@@ -61,7 +63,7 @@ func report(
     let error = ComdError(error)
     let status: ExitStatus =
       switch error {
-      case .invalidInput: .usage
+      case .invalidInput, .invalidSettings: .usage
       case .stopped: .stopped
       case .unanswered, .failed: .failed
       }

@@ -112,7 +112,7 @@ public struct CoordinatorService: Sendable {
     let endpoints = "control \(control.endpoint), bulk \(bulk.endpoint)"
     if let settings {
       log.info("run \(settings.run): \(endpoints)")
-      if settings.verify > 0, let reason = settings.unverifiable { log.info("\(reason)") }
+      if settings[\.verify] > 0, let reason = settings.unverifiable { log.info("\(reason)") }
       fileDigests.relocate(to: settings.data.images)
     } else {
       log.notice("waiting for workers: \(endpoints)")
@@ -311,8 +311,8 @@ func local(_ endpoint: String) -> String {
 extension RunStore {
   func machineSettings(_ settings: RunSettings) throws -> MachineSettings {
     var run = MachineSettings(settings, kernelSet: try kernelSet())
-    if settings.verify > 0 {
-      run.verification = Verification(share: settings.verify, seed: try verificationSeed())
+    if settings[\.verify] > 0 {
+      run.verification = Verification(share: settings[\.verify], seed: try verificationSeed())
     }
     return run
   }

@@ -139,7 +139,8 @@ struct RecipeHostingTests {
     let config = """
       models: { teacher: { path: t }, student: { path: s } }
       data: { images: i }
-      task: { prompt: which, max_teacher_requests: 40 }
+      task: { prompt: which }
+      method: { max_teacher_requests: 40 }
       """
     let host = try Host(stored: wrongAnswer, limited: RunSettings.parse(config, file: "/a.yaml"))
     try await host.run { run in

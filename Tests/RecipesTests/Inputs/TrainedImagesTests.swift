@@ -60,7 +60,7 @@ struct TrainedImagesTests {
   @Test("do not validate a task either")
   func task() async throws {
     let run = try MemoryRun(
-      TinyInputs(images: 120, isClassifier: false, task: "max_teacher_requests: 100"))
+      TinyInputs(images: 120, isClassifier: false, limit: 100))
     let trained = Set((0..<60).map(TinyInputs.image))
     try setList(trained, of: run)
     try await run.finish()

@@ -31,7 +31,7 @@ final class TinyInputs: Sendable {
       images: instructions + unusedImages, student: Self.vlm, hasJudge: hasJudge,
       """
       data: { \(data) instructions: own.json, images: own }
-      method: { \(method) }
+      method: { \(Self.withoutDefaultLimit(method)) }
       \(extra)
       """)
     let records = (0..<instructions).map { ["image": "\($0).png", "question": "question \($0)"] }
@@ -46,16 +46,16 @@ final class TinyInputs: Sendable {
       images: images, student: Self.vlm,
       """
       data: { instructions: written.json, images: own, instructions_per_image: \(perImage) }
-      method: { \(method) }
+      method: { \(Self.withoutDefaultLimit(method)) }
       """)
   }
 
   /// Inputs for a task with two choices. It is not calibrated, because drawing the images for that
   /// takes longer than the run.
   ///
-  /// - Parameter task: further keys of that section.
   convenience init(
-    images: Int, isClassifier: Bool, task: String, method: String = "iterations: 1",
+    images: Int, isClassifier: Bool, limit: Int = 1_000,
+    method: String = "iterations: 1",
     extra: String = ""
   ) throws {
     let encoder = fixture("Transformer/encoders/dinov2")
@@ -64,10 +64,15 @@ final class TinyInputs: Sendable {
       student: isClassifier ? "{ encoder: [\"\(encoder):8\", \"\(encoder):20\"] }" : Self.vlm,
       """
       data: { images: own }
-      task: { prompt: which, choices: [sand, water], group_by: none, calibration: false, \(task) }
-      method: { \(method) }
+      task: { prompt: which, choices: [sand, water], group_by: none, calibration: false }
+      method: { max_teacher_requests: \(limit), \(method) }
       \(extra)
       """)
+  }
+
+  /// A test of instructions has no request limit, unless it sets one.
+  private static func withoutDefaultLimit(_ method: String) -> String {
+    method.contains("max_teacher_requests") ? method : "max_teacher_requests: none, " + method
   }
 
   private static let vlm = "{ path: student, chat_template: plain }"

@@ -46,7 +46,8 @@ public struct TinyCluster: Sendable {
         student: { path: student, chat_template: plain, precision: \(precision) }
       data: { validation_size: 0, \
       instructions: instructions.json, images: images, captions: captions.json }
-      method: { iterations: \(iterations), judge_attempts: 2, turns: split, seed: 7, \
+      method: { iterations: \(iterations), max_teacher_requests: none, \
+      judge_attempts: 2, turns: split, seed: 7, \
       scores: expected, preset: small-teacher }
       max_new_tokens: { answer: 6, judge: 2, instruction: 6 }
       pretrain: { batch_size: 8, learning_rate: 1e-2, virtual_ranks: 6, save_steps: 2 }

@@ -6,14 +6,14 @@ struct Coordinate: AsyncParsableCommand {
     commandName: "coordinator",
     abstract: "Start the coordinator of a multi-machine run. Workers are started separately.",
     discussion: """
-      To resume an interrupted run, rerun the same command with the same folder.
+      To resume an interrupted run, rerun the same command with the same folder. \
+      \(SettingOptions.discussion)
 
       Example:
         comd coordinator --config cluster/cluster.yaml --dir runs/first
       """)
 
-  @Option(help: "The run's config file.", completion: .file())
-  var config: String
+  @OptionGroup var settings: SettingOptions
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
@@ -23,10 +23,17 @@ struct Coordinate: AsyncParsableCommand {
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
 
+  func validate() throws {
+    if settings.file.config == nil, keys == nil {
+      throw ValidationError("Pass --config, whose folder has the cluster's keys, or --keys.")
+    }
+  }
+
   func run() async throws {
     var reporter = terminal
     if facts.json { reporter.onStatus = { try? printJSON($0) } }
-    let run = try Run(.config(config), folder: folder, resultsFrom: others.resultsFrom, reporter)
+    let run = try Run(
+      settings.options(), folder: folder, resultsFrom: others.resultsFrom, reporter)
     let result = try await withDashboard(of: run, allowsOtherPort: false) {
       try await run.coordinate(keys: keys) { notifySystemd("READY=1") }
     }

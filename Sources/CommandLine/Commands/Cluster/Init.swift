@@ -14,6 +14,9 @@ struct Init: ParsableCommand {
       with a new --host after moving the coordinator. The files under keys/ are secret and \
       readable only by you. A worker needs only its access file.
 
+      The new config file has the same defaults as `comd run`. To set keys in it, pass --set, or \
+      the flags of `comd run`, such as --preset paper.
+
       Example:
         comd init --dir cluster --workers 3 --host node0.example.org
       """)
@@ -27,6 +30,11 @@ struct Init: ParsableCommand {
       "The host name or address at which workers reach the coordinator.",
       discussion: "(default: the one in the existing access files, else 127.0.0.1)"))
   var host: String?
+  @OptionGroup var assignments: AssignmentOptions
+  @OptionGroup(visibility: .hidden) var flags: AllSettingFlags
+  /// For scripts/references.py.
+  @Flag(help: .private)
+  var describeSettings = false
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
@@ -35,9 +43,17 @@ struct Init: ParsableCommand {
   }
 
   func run() throws {
+    if describeSettings { return try printJSON(SettingsReference()) }
     let file = URL(fileURLWithPath: folder).appendingPathComponent("cluster.yaml").path
     let isNew = !FileManager.default.fileExists(atPath: file)
-    if isNew { try write(Data(RunSettings.template().utf8), toFile: file) }
+    var options = RunOptions()
+    flags.apply(to: &options)
+    assignments.apply(to: &options)
+    if isNew {
+      try write(Data(options.given.template().utf8), toFile: file)
+    } else if options != RunOptions() {
+      throw ComdError.invalidInput("\(file) exists, and is kept: set the keys in it instead")
+    }
     let settings = try RunSettings.load(file: file)
     let names = workerNames(workers)
     let keys = folder + "/keys"

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Comd
 import ComdExecutors
+import ComdSettings
 import ComdRecipes
 
 struct RunCommand: AsyncParsableCommand {
@@ -30,11 +31,8 @@ struct RunCommand: AsyncParsableCommand {
           --instructions examples.jsonl
       """)
 
-  @Option(
-    help: "A config file with all settings, instead of options such as --teacher and --images.",
-    completion: .file())
-  var config: String?
-  @OptionGroup var inPlaceOfSettings: SettingsFromOptions
+  @OptionGroup var file: ConfigOptions
+  @OptionGroup var flags: AllSettingFlags
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
@@ -54,19 +52,9 @@ struct RunCommand: AsyncParsableCommand {
     try require("--threads", threads, in: 1...256)
   }
 
-  /// Requires either a config file, or options that describe the run.
-  private func requireOneSource(_ options: RunOptions) throws {
-    if config != nil {
-      if options == RunOptions(teacher: Teacher(""), images: "") { return }
-      throw ComdError.invalidInput(
-        "--config cannot be combined with --teacher, --images, --iterations or any other option "
-          + "that describes the run: set it in the config file")
-    }
-    switch (options.teacher.model.isEmpty, options.images.isEmpty) {
-    case (false, false): return
-    case (true, false): throw ComdError.invalidInput("--teacher is missing: pass a URL or a model")
-    case (false, true): throw ComdError.invalidInput("--images is missing: pass a folder of images")
-    case (true, true):
+  func run() async throws {
+    let options = try file.options(applying: flags.apply)
+    if file.config == nil, options.teacher.model.isEmpty, options.images == nil {
       if let earlier = others.resultsFrom {
         throw ComdError.invalidInput(
           "--results-from copies answers, but no options. Repeat the options of that run, or name "
@@ -76,15 +64,9 @@ struct RunCommand: AsyncParsableCommand {
         "pass either --config, or --teacher and --images. To resume a run or to change its "
           + "--target, repeat its original command. See `comd run --help`")
     }
-  }
-
-  func run() async throws {
-    let options = inPlaceOfSettings.options
-    try requireOneSource(options)
     let logFile = LogFile()
     let run = try Run(
-      config.map { .config($0) } ?? .options(options), folder: folder,
-      resultsFrom: others.resultsFrom, verbosity.reporter(log: logFile))
+      options, folder: folder, resultsFrom: others.resultsFrom, verbosity.reporter(log: logFile))
     logFile.begin(in: folder)
     if preview { return try await facts.showPreview { try await run.preview() } }
     let workers = workers ?? run.defaultWorkers

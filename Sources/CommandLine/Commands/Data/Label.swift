@@ -32,11 +32,9 @@ struct Label: AsyncParsableCommand {
         comd label … --out a.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
       """)
 
-  @OptionGroup(title: "Teacher and task") var task: InputOptions
+  @OptionGroup var file: ConfigOptions
+  @OptionGroup var flags: SharedSettingFlags
   @OptionGroup(title: "Output and certificate") var certificate: CertificateOptions
-  @OptionGroup(title: "Teacher at an endpoint") var endpoint: EndpointOptions
-  @OptionGroup(title: "Student") var training: StudentOptions
-  @OptionGroup(title: "Images and answers") var answering: AnsweringOptions
   @Option(
     name: .customLong("dir"),
     help: ArgumentHelp(
@@ -50,21 +48,6 @@ struct Label: AsyncParsableCommand {
       "Predict the folder on a cluster, as `comd predict` does.", valueName: "config"),
     completion: .file())
   var cluster: String?
-  @Option(
-    help: ArgumentHelp(
-      "How many images are kept out of training, to get a verdict on the student as well. By "
-        + "default, a classifier has no validation set.", valueName: "count"))
-  var validationSize: Int?
-  @Option(
-    help: ArgumentHelp(
-      "The maximum number of active learning iterations. By default, a classifier continues as "
-        + "long as that saves requests.", valueName: "count"))
-  var iterations: Int?
-  @Option(
-    help: ArgumentHelp(
-      "How iterations choose images: at random, or where the student is least sure (default for a "
-        + "classifier: margin).", valueName: "rule"))
-  var selection: SelectionRule?
   @Flag(help: "Check the inputs, show a few of the teacher's answers and a forecast, and stop.")
   var preview = false
   @OptionGroup var others: OtherResults
@@ -72,29 +55,22 @@ struct Label: AsyncParsableCommand {
   @OptionGroup var verbosity: Verbosity
 
   func validate() throws {
-    guard task.teacher != nil, task.images != nil, task.asked.prompt != nil else {
-      throw ValidationError("Pass --teacher, --images and --prompt.")
-    }
-    try requirePlan(
-      requests: certificate.maxTeacherRequests, iterations: iterations,
-      validationSize: validationSize)
     try require("--workers", workers, in: 1...256)
     try requireFile("--cluster", cluster)
   }
 
   func run() async throws {
     let logFile = LogFile()
-    var options = task.options(endpoint, training, answering)
-    options.maxTeacherRequests = certificate.maxTeacherRequests
-    options.validationSize = validationSize
-    options.iterations = iterations
-    options.selection = selection
+    let options = try file.options(applying: flags.apply)
+    guard !options.teacher.model.isEmpty, let images = options.images, options.prompt != nil else {
+      throw ComdError.invalidInput("pass --teacher, --images and --prompt")
+    }
     let out = certificate.out
     let labeling = try Labeling(
       options,
       targets: CertificateTargets(
         agreement: certificate.agreement, recall: certificate.recallTargets),
-      folder: Labeling.runFolder(named: folder, images: options.images, out: out),
+      folder: Labeling.runFolder(named: folder, images: images, out: out),
       resultsFrom: others.resultsFrom, out: out, format: certificate.output.format,
       verbosity.reporter(log: logFile))
     logFile.begin(in: labeling.run.folder)
@@ -133,11 +109,6 @@ struct CertificateOptions: ParsableArguments {
       "The minimum recall of a class, such as glass=0.9. May be repeated.",
       valueName: "class=fraction"))
   var recall: [String] = []
-  @Option(
-    help: ArgumentHelp(
-      "The request limit, over all reruns and including retries (default: no limit).",
-      valueName: "count"))
-  var maxTeacherRequests: Int?
 
   var recallTargets: [String: Double] {
     get throws {

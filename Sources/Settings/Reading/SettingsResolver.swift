@@ -1,0 +1,212 @@
+import ComdDistillation
+import ComdDomain
+
+/// The defaults that comd has chosen for a run by looking at its limit, images, endpoint and
+/// models. A run stores them, and keeps them once it has started.
+package struct ChosenDefaults: Hashable, Codable, Sendable {
+  /// Nil if the choice was to leave the setting unset.
+  var values: [String: WrittenValue?] = [:]
+
+  package init() {}
+
+  package func contains(_ key: String) -> Bool { values[key] != nil }
+}
+
+/// The settings of a run, and where their values are from.
+package struct ResolvedSettings: Sendable {
+  package var settings: RunSettings
+  package var chosenDefaults: ChosenDefaults
+  /// The keys that the user has set, with short forms expanded.
+  package var givenKeys: Set<String>
+  /// Keys of the config file that flags or options have made irrelevant.
+  package var skippedKeys: [String]
+}
+
+/// Turns what the user has given into settings. This is the only way to get them, from a config
+/// file, from flags and from the libraries alike.
+///
+/// A setting takes the first of these values that exists:
+/// 1. that of a flag, of `--set` or of a library's option,
+/// 2. that of the config file,
+/// 3. that of the preset,
+/// 4. the default that the run chose before it started,
+/// 5. its default.
+struct SettingsResolver {
+  private(set) var given: GivenSettings
+  private(set) var context: DefaultContext
+  let inputs: RunSettings.Inputs
+  let log = ProblemLog()
+  private let table: [any AnySetting]
+  private let keptDefaults: ChosenDefaults
+  private var chosenDefaults = ChosenDefaults()
+  private var skippedKeys: [String]
+  /// Whether a flag or an option names the student, and not the config file.
+  private let replacesStudent: Bool
+
+  init(
+    _ given: GivenSettings, inputs: RunSettings.Inputs, environment: RunEnvironment,
+    keeping keptDefaults: ChosenDefaults, table: [any AnySetting] = SettingsTable.all
+  ) {
+    self.given = given
+    self.inputs = inputs
+    self.keptDefaults = keptDefaults
+    self.table = table
+    // That another model replaces the file's goes without saying.
+    skippedKeys = given.droppedKeys.filter { ModelKeys.shorthand(for: $0) == nil }
+    replacesStudent = given.entries["models.student"]?.contains { $0.origin.file == nil } == true
+    let origin = given.file.map(ValueOrigin.file) ?? .caller
+    context = DefaultContext(
+      settings: .blank, environment: environment, givenValues: [:], configFolder: origin.folder)
+    log.problems = given.problems
+  }
+
+  /// - Throws: `SettingsError` with all problems, or an error of the environment.
+  mutating func resolveAll() throws -> ResolvedSettings {
+    for role in ModelRole.allCases { try expandModelName(of: role) }
+    for setting in table {
+      let key = setting.info.key
+      context.givenValues[key] = setting.readAny(given.readers(of: key, inputs, log))
+    }
+    chooseKindOfRun()
+    for setting in table { try setting.resolve(in: &self) }
+    checkConsistency()
+    guard log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
+    return ResolvedSettings(
+      settings: context.settings, chosenDefaults: chosenDefaults,
+      givenKeys: Set(given.entries.keys).subtracting(skippedKeys), skippedKeys: skippedKeys)
+  }
+
+  func note(_ kind: SettingsProblem.Kind, at key: String) {
+    log.problems.append(given.problem(kind, at: key))
+  }
+
+  /// Stores the value of one setting.
+  mutating func resolve<Value>(_ setting: Setting<Value>) throws {
+    let key = setting.key
+    if let scope = setting.info.scopes.first(where: { !$0.contains(context.settings) }) {
+      if given.contains(key) { refuse(key, outside: scope) }
+      return
+    }
+    let givenValue = context.givenValues[key].flatMap { $0.base as? Value }
+    guard let value = try givenValue ?? defaultValue(of: setting) else { return }
+    do {
+      try setting.member.set(&context.settings, value)
+    } catch {
+      note(.conflict("\(error)"), at: key)
+    }
+  }
+
+  private mutating func defaultValue<Value>(of setting: Setting<Value>) throws -> Value? {
+    if context.settings.method.preset == .paper, let value = setting.paperValue { return value }
+    switch setting.defaultValue {
+    case .initial, .unset: return nil
+    case .constant(let value): return value
+    case .derived(_, let rule): return rule(context)
+    case .chosen(_, let rule):
+      let value: Value?
+      if let kept = keptDefaults.values[setting.key] {
+        value = kept.flatMap {
+          setting.type.read(ValueReader(written: $0, key: setting.key, origin: .caller, log: log))
+        }
+      } else {
+        // Settings that will be refused are not worth a request to an endpoint or to the Hub.
+        if !log.problems.isEmpty { context.environment = RunEnvironment() }
+        value = try rule(context)
+      }
+      chosenDefaults.values[setting.key] = .some(value.map(setting.type.write))
+      return value
+    }
+  }
+
+  private mutating func refuse(_ key: String, outside scope: Scope) {
+    let isFromFile = given.entries[key, default: []].allSatisfy { $0.origin.file != nil }
+    if scope.dependsOnStudent, replacesStudent, isFromFile {
+      skippedKeys.append(key)
+    } else {
+      note(.conflict(SettingsMessage(parts: [.text("only for ")] + scope.runs.parts)), at: key)
+    }
+  }
+
+  /// Replaces `teacher: NAME` by the key that the name's form calls for.
+  private mutating func expandModelName(of role: ModelRole) throws {
+    let section = "models.\(role.rawValue)"
+    guard let reader = given.readers(of: section, .unchecked, log).last else { return }
+    let entries = given.entries.removeValue(forKey: section)
+    guard let name = ValueType<String>.modelName.read(reader) else { return }
+
+    var key = section + ".path"
+    if role == .student {
+      if name == ClassifierSettings.automatic { return }
+      if EndpointSettings.isEndpoint(name) {
+        return reader.note(.conflict("the student cannot be an endpoint: name a local model"))
+      }
+      // With pixels in its name, even a vision-language model stands for its vision encoder.
+      let hasPixels = ClassifierSettings.Encoder(name).pixels != nil
+      let isTask = given.contains("task.prompt")
+      if try hasPixels || (isTask && context.environment.isEncoder(name)) {
+        key = section + ".encoder"
+      }
+    } else if EndpointSettings.isEndpoint(name) || name == EndpointSettings.human.url {
+      key = section + ".endpoint"
+    }
+    if given.contains(key) { reader.note(.conflict("this model is named twice; remove one name")) }
+    given.entries[key] = entries
+  }
+
+  /// Decides what scopes and defaults anywhere in the table depend on: whether the run is a task,
+  /// its preset, and which roles have a model or an endpoint of their own.
+  private mutating func chooseKindOfRun() {
+    if given.contains("task.prompt") {
+      context.settings.useTask()
+    } else if let preset = context.givenValues["method.preset"]?.base as? MethodPreset {
+      context.settings.method.preset = preset
+    }
+    for role in ModelRole.allCases where given.contains(section: "models.\(role.rawValue)") {
+      let endpointKey = "models.\(role.rawValue).endpoint"
+      if role == .student { continue }
+      guard given.contains(endpointKey) else {
+        context.settings[modelOf: role] = .teacher(path: "")
+        continue
+      }
+      let isHuman = context.givenValues[endpointKey]?.base as? String == EndpointSettings.human.url
+      context.settings[modelOf: role] = .endpoint
+      context.settings.endpoints[role] = isHuman ? .human : EndpointSettings(url: "", model: "")
+    }
+  }
+}
+
+extension GivenSettings {
+  /// Validates these values, and adds the defaults.
+  ///
+  /// - Parameter keptDefaults: those of a run that has started, which are not chosen again.
+  /// - Throws: `SettingsError` with all problems at once, or an error of `environment`.
+  package func resolve(
+    inputs: RunSettings.Inputs, environment: RunEnvironment = RunEnvironment(),
+    keeping keptDefaults: ChosenDefaults = ChosenDefaults()
+  ) throws -> ResolvedSettings {
+    var resolver = SettingsResolver(
+      self, inputs: inputs, environment: environment, keeping: keptDefaults)
+    return try resolver.resolveAll()
+  }
+}
+
+extension RunSettings {
+  /// Whether the files and folders that the settings name must exist.
+  public enum Inputs: Hashable, Sendable { case mustExist, unchecked }
+
+  /// Loads and validates a config file without looking at its models, endpoints or images. The
+  /// defaults that depend on those are the ones for a small model and a small folder.
+  ///
+  /// - Throws: `SettingsError` with all problems, each with its line, key and allowed values.
+  public static func load(file: String, inputs: Inputs = .unchecked) throws -> RunSettings {
+    try GivenSettings(file: file).resolve(inputs: inputs).settings
+  }
+
+  /// Like `load`, for the text of a config file. `file` appears in error messages, and relative
+  /// paths start at its folder.
+  public static func parse(_ text: String, file: String, inputs: Inputs = .unchecked) throws
+    -> RunSettings
+  {
+    try GivenSettings(yaml: text, file: file).resolve(inputs: inputs).settings
+  }
+}

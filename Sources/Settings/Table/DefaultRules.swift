@@ -1,0 +1,255 @@
+import ComdDistillation
+import ComdDomain
+import ComdLocations
+import ComdTasks
+import Foundation
+
+// The defaults that depend on something: the kind of run or of student, the request limit, or the
+// size of the model or the folder. They are the same for flags and for config files.
+
+/// What the defaults may ask about the world. Unless these functions are replaced, nothing is
+/// known, and no file or server is read.
+package struct RunEnvironment {
+  /// The run's folder; nil if there is none yet.
+  package var folder: String?
+  /// Whether a model is a vision encoder, and cannot write text.
+  package var isEncoder: (_ model: String) throws -> Bool = { _ in false }
+  /// Nil if the model cannot be read, which is reported when the models are opened.
+  package var parameterCount: (_ model: String) throws -> Int? = { _ in nil }
+  package var hasImages: (_ folder: String, _ count: Int) -> Bool = { _, _ in false }
+  /// The name of an endpoint's only model.
+  package var servedModel: (EndpointSettings) throws -> String? = { _ in nil }
+  /// Replaces the default request limit.
+  package var requestLimit: Int?
+  /// Gives a classifier this many iterations by default, with selection by margin.
+  package var classifierIterations: Int?
+
+  package init(folder: String? = nil) { self.folder = folder }
+}
+
+/// What a default is computed from.
+struct DefaultContext {
+  /// Only the settings above the present one in the table have their values yet.
+  var settings: RunSettings
+  var environment: RunEnvironment
+  /// The valid values that the user has given, by key.
+  var givenValues: [String: AnyValue]
+  /// The folder of the config file, or else the working directory.
+  var configFolder: String
+
+  fileprivate func given<Value>(_ key: String, as: Value.Type = Value.self) -> Value? {
+    givenValues[key]?.base as? Value
+  }
+
+  fileprivate func isGiven(_ key: String) -> Bool { givenValues[key] != nil }
+
+  fileprivate var isTask: Bool { settings.task != nil }
+  fileprivate var usesLoRA: Bool { settings.finetune.adapters != nil }
+
+  /// Whether the limit leaves too few answers for the paper's batch size.
+  fileprivate var hasFewAnswers: Bool {
+    !isTask && settings.method.maxTeacherRequests ?? .max < Thresholds.manyRequests
+  }
+
+  /// Whether a student that is large enough gets LoRA.
+  fileprivate var prefersLoRA: Bool {
+    let parts = given("finetune.trainable") ?? Trainable.projectorAndLanguage
+    return given("finetune.lora")
+      ?? (parts == .projectorAndLanguage && settings.engine?.train == nil)
+  }
+}
+
+extension RunSettings {
+  /// A smaller student has little to adapt, and its weights take little memory to train.
+  package static let loRAParametersMin = 100_000_000
+}
+
+private enum Thresholds {
+  static let manyRequests = 10_000
+  /// Selection by margin has paid in runs that are at least this large: see docs/results.md.
+  static let selectionRequests = 1_000
+  static let selectionImagesPerRequest = 4
+}
+
+// MARK: - Models and data
+
+extension DefaultValue<String> {
+  static let runName = chosen("the name of the run's folder") { context in
+    context.environment.folder.map(ComdSettings.runName(ofFolder:)) ?? "comd"
+  }
+
+  static let instructionsFile = derived("questions.json in the run's folder") { context in
+    absolutePath((context.environment.folder ?? context.configFolder) + "/questions.json")
+  }
+
+  static let servedModel = chosen("the endpoint's only model") { context in
+    try context.environment.servedModel(context.settings[endpointOf: .teacher])
+  }
+}
+
+/// A valid run name for a folder of any name: `Ubung-2` for `Übung 2`.
+package func runName(ofFolder folder: String) -> String {
+  let name = URL(filePath: absolutePath(folder)).lastPathComponent
+  let unaccented = name.decomposedStringWithCanonicalMapping.unicodeScalars.filter {
+    !$0.properties.isGraphemeExtend
+  }
+  let words = String(unaccented).matches(of: /[A-Za-z0-9._-]+/).map(\.output)
+  let valid = words.joined(separator: "-").drop { $0 == "." }.prefix(64)
+  return valid.isEmpty ? "run" : String(valid)
+}
+
+extension DefaultValue<ClassifierSettings> {
+  static let encoder = derived("auto, if no student is named and the answers are classes") {
+    let isPossible = !$0.isGiven("models.student.path") && $0.settings.classifierConflict == nil
+    return isPossible ? ClassifierSettings() : nil
+  }
+}
+
+extension DefaultValue<TaskSettings.Resolution> {
+  static let teacherResolution = derived("auto; original for a local model with the preset paper") {
+    $0.settings.method.preset == .paper && $0.settings.endpoints[.teacher] == nil
+      ? .original : .auto
+  }
+}
+
+// MARK: - Method
+
+extension DefaultValue<Int> {
+  private static let requestsForInstructions = 2_000
+
+  static let instructionsPerImage = derived("3 without \(key: "data.instructions")") { context in
+    context.isGiven("data.instructions") ? nil : 3
+  }
+
+  static let requestLimit = derived(
+    """
+    \(TaskSettings.defaultMaxTeacherRequests) with \(key: "task.prompt"), otherwise \
+    \(requestsForInstructions); none for `comd label`
+    """
+  ) { context in
+    context.environment.requestLimit
+      ?? (context.isTask ? TaskSettings.defaultMaxTeacherRequests : requestsForInstructions)
+  }
+
+  /// Without a prompt, one iteration is plain distillation. At the same number of requests, more
+  /// iterations were not clearly more accurate: see docs/results.md.
+  static let iterations = chosen(
+    """
+    1; 4 for a classifier with at least \(Thresholds.selectionRequests) requests and \
+    \(Thresholds.selectionImagesPerRequest) images per request; in `comd label`, a classifier \
+    continues as long as that saves requests
+    """
+  ) { context in
+    guard context.settings.classifier != nil, let task = context.settings.task else { return 1 }
+    if let iterations = context.environment.classifierIterations { return iterations }
+    let selectionPays =
+      context.given("method.selection") != SelectionRule.random
+      && task.maxTeacherRequests >= Thresholds.selectionRequests
+      && context.environment.hasImages(
+        context.settings.data.images, Thresholds.selectionImagesPerRequest * task.maxTeacherRequests
+      )
+    return selectionPays ? 4 : 1
+  }
+
+  /// A limit would have to keep requests back for every possible retry.
+  static let judgeAttempts = derived("1 under a request limit, otherwise 3") { context in
+    context.settings.method.maxTeacherRequests == nil ? 3 : 1
+  }
+
+  static let answerTokens = derived(
+    "\(ImageTask.defaultMaxTokens) with \(key: "task.prompt"), otherwise \(TokenLimits().answer)"
+  ) { $0.isTask ? ImageTask.defaultMaxTokens : TokenLimits().answer }
+}
+
+extension DefaultValue<SelectionRule> {
+  static let selection = derived(
+    "margin if comd chooses several iterations for a classifier, otherwise random"
+  ) { context in
+    guard context.settings.classifier != nil else { return .random }
+    let choseSeveral =
+      !context.isGiven("method.iterations") && context.settings.method.iterations > 1
+    return choseSeveral || context.environment.classifierIterations != nil ? .margin : .random
+  }
+}
+
+extension DefaultValue<ScoreSource> {
+  static let scores = derived("expected with \(key: "models.judge")") { context in
+    context.settings.judge == nil ? nil : .expected
+  }
+}
+
+// MARK: - Training
+
+// These values were measured with SmolVLM-256M: for a task in docs/log/method.md, and for about a
+// thousand instructions in docs/log/loop.md. The paper's are for a 7B student and a large dataset.
+
+extension DefaultValue<Int> {
+  private static let taskSteps = 150
+
+  static let batchSize = chosen(
+    "8 for a task; otherwise 4 under a limit below \(Thresholds.manyRequests) requests, or else 16"
+  ) { $0.isTask ? 8 : $0.hasFewAnswers ? 4 : 16 }
+
+  static let virtualRanks = chosen(
+    "4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16"
+  ) { $0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16 }
+
+  /// In several iterations, the student sees the earlier answers again anyway.
+  static let epochs = chosen(
+    """
+    2 for one iteration on instructions under a limit below \(Thresholds.manyRequests) requests, \
+    otherwise 1
+    """
+  ) { $0.hasFewAnswers && $0.settings.method.iterations == 1 ? 2 : 1 }
+
+  static let fineTuningSteps = chosen(
+    """
+    unless the epochs are given, \(taskSteps) for a task, and otherwise 15 under a limit below \
+    \(Thresholds.manyRequests) requests
+    """
+  ) { context in
+    if context.isGiven("finetune.num_train_epochs") { return nil }
+    return context.isTask ? taskSteps : context.hasFewAnswers ? 15 : nil
+  }
+
+  static let pretrainingSteps = derived("\(taskSteps) for a task, unless the epochs are given") {
+    $0.isTask && !$0.isGiven("pretrain.num_train_epochs") ? taskSteps : nil
+  }
+}
+
+extension DefaultValue<Bool> {
+  static let lora = chosen(
+    """
+    true for a student of at least \(RunSettings.loRAParametersMin / 1_000_000) million \
+    parameters, unless \(key: "finetune.trainable") or \(key: "engine.train") rules it out
+    """
+  ) { context in
+    guard context.prefersLoRA else { return false }
+    let count = try context.environment.parameterCount(context.settings.models.student.path)
+    return count ?? 0 >= RunSettings.loRAParametersMin
+  }
+
+  static let earlyStopping = derived("true without \(key: "engine.train")") { context in
+    context.settings.engine?.train == nil
+  }
+}
+
+extension DefaultValue<Double> {
+  static let learningRate = derived(
+    """
+    with LoRA, 1e-3 for a task and 5e-4 for instructions; without LoRA, 5e-5 and 2e-5. A task's \
+    student that is too small for LoRA keeps 1e-3
+    """
+  ) { context in
+    if context.isTask { return context.prefersLoRA ? 1e-3 : 5e-5 }
+    return context.usesLoRA ? 5e-4 : 2e-5
+  }
+
+  static let warmupRatio = derived("0.05 for a task or with LoRA, otherwise 0.03") { context in
+    context.isTask || context.usesLoRA ? 0.05 : 0.03
+  }
+
+  static let projectorLearningRate = derived("1e-4 for a task, otherwise the learning rate") {
+    $0.isTask ? 1e-4 : nil
+  }
+}
