@@ -128,7 +128,7 @@ class Comd(Cluster):
             WORKERS,
             models=dict(teacher=model, student=model),
             data=dict(instructions=data, conversations=data, images=str(workload)),
-            method=dict(iterations=0),
+            method=dict(iterations=0, max_teacher_requests="none"),
             pretrain=dict(
                 trainable="all",
                 batch_size=BATCH_SIZE,
@@ -397,9 +397,16 @@ def student_settings(options, folder):
     return dict(
         models=dict(teacher=model, student=model),
         data=dict(instructions=str(instructions), images=str(images[0].parent)),
-        # The teacher is never asked.
-        method=dict(iterations=1, answers="references"),
-        finetune=dict(batch_size=8, virtual_ranks=4, num_train_epochs=1000, lora=dict(r=16)),
+        # The teacher is never asked. Under a limit, it would write more instructions.
+        method=dict(iterations=1, answers="references", max_teacher_requests="none"),
+        finetune=dict(
+            batch_size=8,
+            virtual_ranks=4,
+            num_train_epochs=1000,
+            learning_rate=2e-5,
+            warmup_ratio=0.03,
+            lora=dict(r=16),
+        ),
     )
 
 

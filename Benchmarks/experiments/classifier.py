@@ -23,13 +23,13 @@ import random
 import re
 import resource
 import shutil
-import sqlite3
 import statistics
 import subprocess
 import time
 
 import stored_teacher
 from common import machine, read_lines
+from labeling import keep_features
 
 HERE = pathlib.Path(__file__).resolve().parent
 RESULTS = HERE / "classifier.jsonl"
@@ -138,11 +138,8 @@ class Task:
             yield ["--teacher", url, "--teacher-model", f"labels-{wrong}"]
 
     def share_results(self, run):
-        """Keeps a run's results for the next one, but not its split: the seed decides that."""
-        (self.work / "shared").mkdir(exist_ok=True)
-        shutil.copy(run / "run.sqlite", self.work / "shared")
-        with contextlib.closing(sqlite3.connect(self.work / "shared/run.sqlite")) as db, db:
-            db.execute("DELETE FROM facts WHERE key = 'task'")
+        """Keeps only features, because the next run would train on all imported answers."""
+        keep_features(run, self.work / "shared")
 
     def predict(self, run, encoder):
         """The student's answers about the test images.

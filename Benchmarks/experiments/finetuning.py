@@ -1,21 +1,19 @@
 #!/usr/bin/env python3
-"""Does another learning rate, training all weights, or augmentation give a better VLM student?
+"""Does another learning rate, or training all weights, give a better VLM student?
 
 usage: finetuning.py DATA [--comd FILE] [--work DIR] [--threads COUNT] [TASK:ARM...]
 
 Each arm is one epoch of `comd run` on a subset of a task, with the labels as the teacher's answers.
 All have the validation images of the arm `default`, which must run first. No test image is used.
-`augmented` adds a distorted copy of each training image; its control, `repeated`, an exact one.
+The table also has the arms `augmented` and `repeated`, which only version 3.0.0 can run.
 
-Each result is appended to finetuning.jsonl, and the table of all results is printed. Needs Pillow.
+Each result is appended to finetuning.jsonl, and the table of all results is printed.
 """
 
 import argparse
 import csv
-import io
 import json
 import pathlib
-import random
 import statistics
 
 import classifier
@@ -34,25 +32,7 @@ ARMS = {
     "3e-4": {"learning_rate": 3e-4},
     "3e-3": {"learning_rate": 3e-3},
     "all-weights": {"lora": False},
-    "repeated": {},
-    "augmented": {},
 }
-
-
-def distorted(data):
-    """A PNG file with another perspective, contrast and sharpness. Nothing is cropped."""
-    from PIL import Image, ImageEnhance, ImageFilter
-
-    image, draw = Image.open(io.BytesIO(data)).convert("RGB"), random.Random(data).uniform
-    corners = [
-        side * (draw(1, 1.05) if is_far else draw(-0.05, 0))
-        for corner in ((0, 0), (0, 1), (1, 1), (1, 0))
-        for side, is_far in zip(image.size, corner, strict=True)
-    ]
-    image = image.transform(image.size, Image.QUAD, corners, Image.BICUBIC, fillcolor="white")
-    image, file = ImageEnhance.Contrast(image).enhance(draw(0.7, 1.3)), io.BytesIO()
-    image.filter(ImageFilter.GaussianBlur(draw(0, 0.8))).save(file, "png")
-    return file.getvalue()
 
 
 def link_features(source, target):
@@ -70,17 +50,12 @@ class Task(classifier.Task):
             rows = [row for row in csv.DictReader(file) if row["split"] == split]
         return sorted(rows, key=lambda row: row["image"])
 
-    def images(self, arm):
+    def images(self):
         """{name: (bytes, answer)}"""
         images = {}
         for row in self.train[: sum(TASKS[self.name][:2])]:
             path = self.data / row["image"]
             images[path.name] = path.read_bytes(), classifier.text(row["answer"])
-        for row in self.rows("default", "training") if arm in ("repeated", "augmented") else []:
-            data, answer = images[row["image"]]
-            # comd would skip a file with the same bytes.
-            copy = distorted(data) if arm == "augmented" else data + b"\0"
-            images["copy-" + row["image"]] = copy, answer
         return images
 
     def config(self, arm, url):
@@ -99,7 +74,7 @@ class Task(classifier.Task):
         }
 
     def run(self, arm):
-        images, folder, config = self.images(arm), self.work / arm, self.work / f"{arm}.yaml"
+        images, folder, config = self.images(), self.work / arm, self.work / f"{arm}.yaml"
         kept, cache = self.work / "features", folder / "workers/shared/features"
         for made in (kept, self.work / f"{arm}-images"):
             made.mkdir(exist_ok=True)

@@ -3,8 +3,8 @@
 # comd run --config Examples/engines/transformers.yaml --dir runs/any --workers 1
 run: any
 models:
-  teacher: { path: ../../models/teacher }
-  student: { path: ../../models/student }
+  teacher: { path: ../../models/teacher, resolution: original }
+  student: { path: ../../models/student, resolution: original }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
 method: { iterations: 4, max_teacher_requests: none }
 finetune: { batch_size: 8, learning_rate: 2e-5, num_train_epochs: 1 }
