@@ -101,7 +101,7 @@ package final class DistillationProgram: RunProgram {
   private func readInputs(endpoints: ModelServices?) async throws -> RunInputs {
     if let known = inputs.withLock({ $0 }) { return known }
     // If the teacher is not asked anything, its endpoint need not be up.
-    let asksTeacher = !wasFinished && preparation.settings.teacherRequestLimit != 0
+    let asksTeacher = !wasFinished && preparation.settings.method.maxTeacherRequests != 0
     let endpoints = asksTeacher ? endpoints : nil
     try await endpoints?.check(preparation.settings, log)
     let read = try RunInputs(preparation, endpoints: endpoints, fetchEncoder: fetchEncoder)
@@ -128,7 +128,7 @@ package final class DistillationProgram: RunProgram {
   private func logChange(from earlier: SpendingLimits) throws {
     let settings = preparation.settings
     guard try store.hasFixedInputs(), !isIncremental else { return }
-    let hasNewLimit = settings.teacherRequestLimit != earlier.maxRequests
+    let hasNewLimit = settings.method.maxTeacherRequests != earlier.maxRequests
     if wasFinished, hasNewLimit || settings.budget != earlier.budget {
       log.warning("this run has finished, so the new limit does not change it. \(nextRunAdvice)")
     } else if hasNewLimit {

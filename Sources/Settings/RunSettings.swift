@@ -11,7 +11,8 @@ public struct RunSettings: Hashable, Sendable {
   public var run: String
   public var coordinator = CoordinatorSettings()
   public var models: ModelsSettings
-  /// If set, the student is a classifier, and `models.student` has only its precision.
+  /// If set, the student is a classifier, and `models.student` has only its precision and
+  /// its resolution.
   public var classifier: ClassifierSettings?
   /// Set when the models are resolved: the precision in which the student answers, which may be too
   /// low to train in. Nil for the precision of `models.student`.
@@ -57,14 +58,6 @@ public struct RunSettings: Hashable, Sendable {
     // Each training run derives its own seed from that of the method.
     pretrain = TrainingArguments(learningRate: 2e-3, trained: .projector, seed: 1)
     finetune = TrainingArguments(learningRate: 2e-5, trained: .projectorAndLanguage, seed: 1)
-  }
-
-  /// The student's input.
-  public var studentResolution: TaskSettings.Resolution {
-    get { task?.resolution ?? models.student.resolution }
-    set {
-      if task == nil { models.student.resolution = newValue } else { task?.resolution = newValue }
-    }
   }
 
   /// The model configured for a role; nil if the teacher fills the role.
@@ -170,8 +163,7 @@ public struct ModelSettings: Hashable, Sendable {
   public var precision = Precision.f32
   /// No precision is configured, so `precision` is replaced by the one that the run chooses.
   public var usesDefaultPrecision = true
-  /// The longer side to which the images of teacher or student are limited, in a run without a
-  /// task.
+  /// The longer side to which its images are limited.
   public var resolution = TaskSettings.Resolution.original
 
   /// The value of `precision` that asks for the default.

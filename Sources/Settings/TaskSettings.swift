@@ -64,21 +64,16 @@ public struct TaskSettings: Hashable, Sendable {
   public var descriptions: [String: String] = [:]
   /// Files of labels, and folders of class folders.
   public var labels: [String] = []
-  /// 0 uses only the answers of an earlier run.
-  public var maxTeacherRequests = defaultMaxTeacherRequests
   /// The agreement at which the verdict is `good-enough`. It affects nothing but the verdict, so it
   /// may change after the run.
   public var target = Verdict.defaultTarget
   public var grouping = Grouping.auto
   /// Whether the teacher's choices may be corrected for its bias.
   public var calibrates = true
-  public var resolution = Resolution.auto
-  /// The side to which the teacher's images are limited: see `Resolution.teacherSide`.
-  public var teacherResolution = Resolution.auto
   public var imageOptions = ImageOptions()
   /// Set when the models are resolved: how the images are read, given `imageOptions`.
   public var pixelMapping = PixelMapping.standard
-  /// Set when the models are resolved, if that limit has changed the teacher.
+  /// Set when the models are resolved, if its resolution has changed the teacher.
   public var limitedSide: Int?
   /// Set when the models are resolved, if the student pads images: its `paddedTiles`.
   public var paddedTiles: Int?
@@ -104,14 +99,5 @@ extension RunSettings {
     method.temperature = 0
     method.requestedScores = .agreement
     answers = .references
-  }
-
-  /// The requests that are kept back from a limit: an endpoint is also sent checks, and is
-  /// asked again after an invalid answer.
-  public var spareTeacherRequests: Int {
-    guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, limit > 0,
-      !endpoints.isEmpty, !hasHumanTeacher
-    else { return 0 }
-    return max(8, limit / 25)
   }
 }

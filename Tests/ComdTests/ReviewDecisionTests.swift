@@ -82,6 +82,18 @@ struct ReviewDecisionTests {
     #expect(events.withLock { $0 } == 1)
   }
 
+  @Test("leave out what the student has learned in a run that is no longer there")
+  func trainedElsewhere() async throws {
+    let folder = try TemporaryFolder()
+    for scene in 0..<3 { try write(scene: scene, as: "\(scene).png", in: folder) }
+    var candidates = ReviewCandidates(
+      run: run(in: folder.path, training: ["0.png"]), drawn: [], reporter: Reporter { _ in })
+    let images = try await candidates.choose(10)
+    #expect(images.count == 2)
+    candidates.trainedImages = [images[0].digest]
+    #expect(try await candidates.choose(10).map(\.name) == [images[1].name])
+  }
+
   @Test("do not begin with the survivors of an earlier review's sample")
   func survivors() async throws {
     let folder = try TemporaryFolder()

@@ -21,7 +21,6 @@ enum Scenario: CaseIterable, Sendable {
   /// More instructions than the teacher may answer.
   case candidates
   case taskWithVLM
-  /// The classifier's encoder is fine-tuned in each iteration.
   case taskWithClassifier
   case activeLearning
   /// From the first request to the certificate.
@@ -233,7 +232,7 @@ struct ResumptionTests {
   @Test("for labeling keeps the selections that it has made when its budget changes")
   func budget() async throws {
     let reference = try await Reference(.labeling)
-    let ample = try #require(reference.inputs.settings.task).maxTeacherRequests
+    let ample = reference.inputs.settings.plannedRequestLimit
     let usedUp = reference.outcome.trainingImages.count { $0.iteration == 1 }
 
     // It is killed after every write. Only the starts that plan, select or certify have an ample
@@ -243,7 +242,7 @@ struct ResumptionTests {
       let phase = try store.phase()
       let isSelecting = try phase == .probing(phase.iteration ?? 0) && !store.hasSelected(in: phase)
       let isCertifying = [.predicting, .certifying, .finished].contains(phase)
-      run.settings.task?.maxTeacherRequests =
+      run.settings.method.maxTeacherRequests =
         try isSelecting || isCertifying || !store.hasFixedInputs() ? ample : usedUp
     }
     #expect(outcome.differences(from: reference.outcome) == [])
@@ -252,9 +251,9 @@ struct ResumptionTests {
     // A selection that is still to be made follows the new budget, and is then final, too.
     let poor = try reference.anotherRun(seed: 8)
     try await poor.advance { try $0.phase() == .answering(2) }
-    poor.settings.task?.maxTeacherRequests = usedUp
+    poor.settings.method.maxTeacherRequests = usedUp
     try await poor.advance { try $0.hasSelected(in: .probing(2)) }
-    poor.settings.task?.maxTeacherRequests = ample
+    poor.settings.method.maxTeacherRequests = ample
     let stopped = try await poor.finish()
     #expect(stopped.ends(with: .enoughAnswers(afterIteration: 2)))
     #expect(stopped.trainingImages == reference.outcome.trainingImages.filter { $0.iteration <= 2 })

@@ -21,31 +21,32 @@ struct DefaultsTests {
   @Test("are one iteration with LoRA, small batches and 2,000 requests")
   func instructions() throws {
     let settings = try resolve().settings
-    #expect(settings.method.iterations == 1 && settings.teacherRequestLimit == 2_000)
+    #expect(settings.method.iterations == 1 && settings.method.maxTeacherRequests == 2_000)
     #expect(settings.method.judgeAttempts == 1 && settings.minSteps.finetune == 15)
     var finetune = TrainingArguments(
       batch: 4, learningRate: 5e-4, warmupRatio: 0.05, epochs: 2, trained: .projectorAndLanguage,
       virtualRanks: 2, seed: 1)
     finetune.adapters = LoRAConfig()
     #expect(settings.finetune == finetune)
-    #expect(settings.studentResolution == .auto && settings.models.teacher.resolution == .auto)
+    #expect(
+      settings.models.student.resolution == .auto && settings.models.teacher.resolution == .auto)
   }
 
   @Test("are the paper's hyperparameters, without a request limit, under its preset")
   func paper() throws {
     let settings = try resolve("method: { preset: paper }").settings
-    #expect(settings.method.iterations == 4 && settings.teacherRequestLimit == nil)
+    #expect(settings.method.iterations == 4 && settings.method.maxTeacherRequests == nil)
     #expect(settings.method.threshold == 0.33 && settings.method.temperature == 0.5)
     #expect(
       settings.pretrain == TrainingArguments(learningRate: 2e-3, trained: .projector, seed: 1))
     let finetune = TrainingArguments(
       batch: 16, learningRate: 2e-5, warmupRatio: 0.03, epochs: 1, trained: .projectorAndLanguage,
       virtualRanks: 16, seed: 1)
-    #expect(settings.finetune == finetune && settings.studentResolution == .original)
+    #expect(settings.finetune == finetune && settings.models.student.resolution == .original)
 
     // A key overrides the preset, and a limit does not bring back the other defaults.
     let limited = try resolve("method: { preset: paper, max_teacher_requests: 500 }").settings
-    #expect(limited.teacherRequestLimit == 500 && limited.finetune == finetune)
+    #expect(limited.method.maxTeacherRequests == 500 && limited.finetune == finetune)
   }
 
   @Test("of a task have LoRA only for a large student, at the same learning rate")
@@ -56,7 +57,7 @@ struct DefaultsTests {
     finetune.stopsEarly = true
     finetune.savesBF16 = true
     let small = try resolve("task: { prompt: Why? }", parameters: 99_999_999).settings
-    #expect(small.finetune == finetune && small.teacherRequestLimit == 1_000)
+    #expect(small.finetune == finetune && small.method.maxTeacherRequests == 1_000)
     #expect(small.minSteps == MinSteps(pretrain: 150, finetune: 150))
     finetune.adapters = LoRAConfig()
     finetune.projectorLearningRate = 1e-4
@@ -87,7 +88,7 @@ struct DefaultsTests {
     let resumed = try resolve(
       keys, parameters: 0, keeping: JSONDecoder().decode(ChosenDefaults.self, from: stored))
     #expect(resumed.settings.pinnedValues == started.settings.pinnedValues)
-    #expect(resumed.settings.teacherRequestLimit == Int(second))
+    #expect(resumed.settings.method.maxTeacherRequests == Int(second))
     #expect(try resolve(keys).settings.pinnedValues != started.settings.pinnedValues)
   }
 

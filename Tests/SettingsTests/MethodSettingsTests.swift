@@ -39,8 +39,8 @@ struct MethodSettingsTests {
       .replacing("path: s", with: "path: s, resolution: 512")
     let saved = try RunSettings.parse(read("", in: text).redacted, file: "/a.yaml")
     #expect(saved.models.teacher.resolution == .pixels(64))
-    #expect(try read("").studentResolution == .auto)
-    #expect(saved.studentResolution == .pixels(512))
+    #expect(try read("").models.student.resolution == .auto)
+    #expect(saved.models.student.resolution == .pixels(512))
   }
 
   @Test("send all answers to a judge that the user asks for, even under a limit")

@@ -37,7 +37,7 @@ extension RunSettings {
       }
     }
     reporter.announce(mapping)
-    if !task.imageOptions.allowsBlankImages, task.maxTeacherRequests > 0 {
+    if !task.imageOptions.allowsBlankImages, method.maxTeacherRequests != 0 {
       try sample?.requireContent(mapping, reporter)
     }
     guard mapping == .standard || engine == nil else {

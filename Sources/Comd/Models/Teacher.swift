@@ -1,5 +1,6 @@
 import ComdEndpoints
 import ComdExecutors
+import ComdFormats
 import Foundation
 import ComdHTTPClient
 import ComdLocations
@@ -61,14 +62,11 @@ public struct Teacher: Hashable, Sendable {
       throw ComdError.invalidInput("--budget takes an amount above 0, and needs --teacher-price")
     }
     if let extraBody {
-      guard
-        let object = try? JSONSerialization.jsonObject(with: Data(extraBody.utf8)) as? [String: Any]
-      else {
+      let object = try? JSONSerialization.jsonObject(with: Data(extraBody.utf8)) as? [String: Any]
+      guard let text = object.flatMap(jsonText) else {
         throw ComdError.invalidInput(#"--teacher-extra-body takes a JSON object: '{"seed": null}'"#)
       }
-      let text = try JSONSerialization.data(
-        withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])
-      settings.options = String(decoding: text, as: UTF8.self)
+      settings.options = text
     }
     if case .file(let path) = KeySource(written: model) {
       settings.url = "file:" + absolutePath(path)
@@ -81,6 +79,15 @@ public struct Teacher: Hashable, Sendable {
       settings.model = try Self.onlyModel(of: settings, mayBeAway: mayBeAway)
     }
     return settings
+  }
+
+  /// The folder of a local model that reads images with this mapping, at its `resolution`.
+  func localPath(for task: ImageTask, _ mapping: PixelMapping, _ reporter: Reporter) throws
+    -> String
+  {
+    let path = try mappedModel(ModelSource.path(of: model, reporter), mapping)
+    guard let side = resolution?.teacherSide(for: task) else { return path }
+    return try limitedModel(path, toSide: side) ?? path
   }
 }
 

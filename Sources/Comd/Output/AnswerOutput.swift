@@ -151,8 +151,7 @@ struct AnswerOutput: Sendable {
     let settings = try storedSettings()
     guard let found = try fingerprint(of: path) else { return nil }
     let recorded = settings[Self.fingerprintsKey]?.split(separator: " ") ?? []
-    // In comd 2.0, only `comd label` wrote such an output.
-    let writer = settings[Self.commandKey] ?? Command.label.rawValue
+    let writer = settings[Self.commandKey]
     guard recorded.contains(where: { $0 == found }), writer == command.rawValue else {
       throw ComdError.invalidInput(
         "--out: \(path) has been edited, or is not from this command; move it, or choose another "

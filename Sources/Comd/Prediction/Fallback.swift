@@ -102,7 +102,7 @@ actor FallbackTeacher {
   ) throws {
     let record = card.validation
     let agreement = fallback.agreement
-    guard (0.01...0.9999).contains(agreement) else {
+    guard TaskSettings.agreementRange.contains(agreement) else {
       throw ComdError.invalidInput("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95")
     }
     guard record.count > 0 else {

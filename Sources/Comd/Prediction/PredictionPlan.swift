@@ -83,10 +83,9 @@ package struct PredictionPlan: Sendable {
       identity = endpoint.digest
       prompt = task.prompt(in: .messages, .f32)
     } else {
-      var path = try mappedModel(path ?? named.model, mapping)
-      if let side = named.resolution?.teacherSide(for: task) {
-        path = try limitedModel(path, toSide: side) ?? path
-      }
+      var local = named
+      local.model = path ?? named.model
+      let path = try local.localPath(for: task, mapping, reporter)
       model = .local(path: path)
       identity = try Digest(ofModelAt: path)
       prompt = try task.prompt(

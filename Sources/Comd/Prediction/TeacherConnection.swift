@@ -44,10 +44,7 @@ struct TeacherConnection: Sendable {
       try Self.compare(digest, named: endpoint.model, with: card, budget.ledger, reporter)
       backend = try budget.client(of: endpoint) { reporter.warning($0) }
     } else {
-      var path = try mappedModel(ModelSource.path(of: teacher.model, reporter), card.pixelMapping)
-      if let side = teacher.resolution?.teacherSide(for: task) {
-        path = try limitedModel(path, toSide: side) ?? path
-      }
+      let path = try teacher.localPath(for: task, card.pixelMapping, reporter)
       digest = try ModelManifest(ofModelAt: path).digest
       try Self.compare(digest, named: teacher.model, with: card, budget.ledger, reporter)
       let precision = defaultPrecision(ofModel: path, allows8Bit: true)

@@ -59,7 +59,7 @@ extension Run {
 
   private var obstacleToAsking: String? {
     if humanTeacher != nil { return "the teacher is a person" }
-    if settings.teacherRequestLimit == 0 { return "the request limit is 0" }
+    if settings.method.maxTeacherRequests == 0 { return "the request limit is 0" }
     guard settings.isExternal(.teacher), settings.endpoints[.teacher] == nil else { return nil }
     return "it cannot start an external engine; set the teacher's `endpoint`"
   }

@@ -46,7 +46,9 @@ extension Budget {
         ?? LocalBackend(loading: local.path, local.precision, on: InferenceOptions().compute()),
       as: .teacher)
     // Without requests, the endpoint need not be up.
-    guard let client, settings.teacherRequestLimit != 0 else { return try await body(teacher) }
+    guard let client, settings.method.maxTeacherRequests != 0 else {
+      return try await body(teacher)
+    }
     return try await teacher.watching(client, reporter) { try await body(teacher) }
   }
 }

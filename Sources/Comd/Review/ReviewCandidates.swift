@@ -20,6 +20,8 @@ struct ReviewCandidates: Sendable {
   let drawn: [AnsweredImages.Image]
   let reporter: Reporter
   var pixelMapping = PixelMapping.standard
+  /// See `TrainedImages`. It also has the images of runs that are no longer there.
+  var trainedImages: Set<Digest> = []
 
   /// At most `count` images, in random order.
   func choose(_ count: Int) async throws -> [InputImage] {
@@ -33,7 +35,7 @@ struct ReviewCandidates: Sendable {
     let unknown = RandomOrder(of: others, seed: random.next()).sorted(others)
     let read = try await read(Array(unknown.prefix(Self.oversampling * count))).compactMap(\.self)
     // An image of the run that was moved or renamed still keeps its near-duplicates out.
-    let knownDigests = Set(known.map(\.digest))
+    let knownDigests = trainedImages.union(known.map(\.digest))
     let moved = read.filter { knownDigests.contains($0.image.digest) }
     var candidates = read.filter { !knownDigests.contains($0.image.digest) }
     if candidates.isEmpty { return [] }

@@ -10,8 +10,6 @@ import ComdTasks
 struct ReviewSampling {
   /// The most further images if the user names no number.
   static let defaultImages = 500
-  /// At least this many requests are kept for endpoint checks and retries.
-  private static let spareRequests = 8
 
   /// With the run's price and budget, unless it has its own.
   let teacher: Teacher
@@ -29,7 +27,7 @@ struct ReviewSampling {
     var run = try SpendingLimits(of: store)
     let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
     var images = max(0, (limit ?? Self.defaultImages) - drawn)
-    let spare = max(Self.spareRequests, images / 25)
+    let spare = RunSettings.spareRequests(of: images)
     var requestsMax = sent + images + spare
     // The ledger counts no requests to a local model, and they cost nothing.
     if teacher.isEndpoint {
@@ -41,7 +39,7 @@ struct ReviewSampling {
       if teacher.budget == nil, run.price != nil { teacher.budget = run.budget }
       if limit == nil, let shared = run.maxRequests {
         requestsMax = min(requestsMax, shared)
-        let requestsLeft = max(0, shared - sent - Self.spareRequests)
+        let requestsLeft = max(0, shared - sent - RunSettings.spareRequests(of: 0))
         images = min(images, requestsLeft)
       }
     }

@@ -92,8 +92,7 @@ package actor ReviewSession {
   private var review: Verdict.Review {
     var review = Verdict.Review(task, state.sample(of: answers, task).map(\.answers))
     let hasDrawnImages = review.images > answers.validation.count { $0.teacher != nil }
-    let hasSelectedImages = answers.hasSelectedImages ?? (report.iterations.count > 1)
-    if hasDrawnImages, hasSelectedImages { review.favorsStudent = true }
+    if hasDrawnImages, answers.hasSelectedImages { review.favorsStudent = true }
     return review
   }
 
@@ -281,7 +280,8 @@ package actor ReviewSession {
           + "--max-teacher-requests \(state.drawn.count + ReviewSampling.defaultImages)")
     }
     let candidates = ReviewCandidates(
-      run: answers, drawn: state.drawn, reporter: reporter, pixelMapping: card.pixelMapping)
+      run: answers, drawn: state.drawn, reporter: reporter, pixelMapping: card.pixelMapping,
+      trainedImages: try TrainedImages.read(ofModelAt: store.folder + "/student"))
     let images = try await candidates.choose(allowed.images)
     reporter.announce(sending: images, of: answers.folder, prompt: task.prompt)
     while roundsAllowed == 0 { try await Task.sleep(for: .milliseconds(200)) }

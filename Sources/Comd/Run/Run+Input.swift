@@ -50,7 +50,7 @@ extension Run {
     var run = self
     // The dry run has imported the earlier run's results.
     run.resultsFrom = nil
-    run.settings.studentResolution = resolution
+    run.settings.models.student.resolution = resolution
     let store = try RunStore(folder: folder)
     defer { store.close() }
     try store.setFact(RunSettings.resolutionFact, resolution.description)
@@ -63,7 +63,7 @@ extension Run {
   /// Whether the input is still to be chosen, and the student's answers can tell which is best.
   private var measuresInput: Bool {
     get throws {
-      guard settings.studentResolution == .auto, settings.classifier == nil,
+      guard settings.models.student.resolution == .auto, settings.classifier == nil,
         !settings.isExternal(.student), !settings.hasPretraining,
         try !RunStore(reading: folder).hasStarted()
       else { return false }

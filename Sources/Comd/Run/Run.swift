@@ -246,10 +246,8 @@ public struct Run: Sendable {
 extension RunSettings {
   /// What a run says when it starts, because these two decide what it does and what it may cost.
   fileprivate var presetAndLimit: String {
-    let limit = teacherRequestLimit.flatMap {
-      $0 < TaskSettings.maxTeacherRequestsRange.upperBound ? $0 : nil
-    }
-    return "preset: \(method.preset.rawValue); request limit: \(limit?.description ?? "none")"
+    let limit = method.maxTeacherRequests?.description ?? "none"
+    return "preset: \(method.preset.rawValue); request limit: \(limit)"
   }
 }
 

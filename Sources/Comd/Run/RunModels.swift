@@ -88,7 +88,7 @@ extension RunSettings {
   private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws {
     var encoders: [ClassifierSettings.Encoder] = []
     for var encoder in classifier?.encoders ?? [] {
-      if let pixels = task?.resolution.side { encoder.pixels = pixels }
+      if let pixels = models.student.resolution.side { encoder.pixels = pixels }
       if var name = encoder.hubName {
         let fact = commitFact(of: name)
         if let commit = try store?.fact(fact) { name.revision = commit }
@@ -117,7 +117,7 @@ extension RunSettings {
   /// Limits the images of a local teacher, which may otherwise cut even a small one into 17
   /// tiles.
   private mutating func limitTeacher(_ reporter: Reporter) throws {
-    let resolution = task?.teacherResolution ?? models.teacher.resolution
+    let resolution = models.teacher.resolution
     guard endpoints[.teacher] == nil, !isExternal(.teacher),
       let side = resolution.teacherSide(for: task?.definition)
     else { return }

@@ -62,9 +62,9 @@ extension RunOptions {
   private static func pinned(_ changes: [RunSettings.Change], in folder: String) throws
     -> [RunSettings.Change]
   {
-    let allowsNewTokenLimits = try RunStore(reading: folder).allowsNewTokenLimits()
+    let unused = try RunStore(reading: folder).unusedSections()
     return changes.filter { change in
-      change.isPinned && !(allowsNewTokenLimits && change.key.hasPrefix("max_new_tokens."))
+      change.isPinned && !unused.contains(String(change.key.prefix { $0 != "." }))
     }
   }
 

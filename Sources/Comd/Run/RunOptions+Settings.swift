@@ -126,9 +126,9 @@ extension RunSettings {
         // This throws if the encoder does not support the resolution or the number of layers.
         _ = try ClassifierConfig(
           encoderAt: ModelSource.path(of: encoder.model, weights: false, reporter),
-          side: encoder.pixels ?? studentResolution.side, layers: encoder.layers)
+          side: encoder.pixels ?? models.student.resolution.side, layers: encoder.layers)
       }
-    } else if classifier == nil, !isExternal(.student), let side = studentResolution.side {
+    } else if classifier == nil, !isExternal(.student), let side = models.student.resolution.side {
       let path = try ModelSource.path(of: models.student.path, weights: false, reporter)
       try ModelOutline(path).requireWholeTile(at: side)
     }

@@ -1,5 +1,6 @@
 import ComdCoordinatorRuntime
 import ComdDomain
+import ComdLocations
 import ComdRecipes
 import ComdSettings
 import ComdStore
@@ -54,10 +55,7 @@ package struct TaintedRun: Error, CustomStringConvertible {
 
 /// These words as a command that a POSIX shell splits into the same words.
 package func shellLine(_ words: [String]) -> String {
-  words.map { word in
-    let isPlain = word.wholeMatch(of: /[A-Za-z0-9_@%+=:,.\/-]+/) != nil
-    return isPlain ? word : "'" + word.replacing("'", with: #"'\''"#) + "'"
-  }.joined(separator: " ")
+  words.map(shellWord).joined(separator: " ")
 }
 
 extension Run {

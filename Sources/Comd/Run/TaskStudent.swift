@@ -43,14 +43,16 @@ extension RunSettings {
   }
 
   /// Gives a vision-language student its input: it is replaced by a model with the same
-  /// weights whose image processor limits, trims and pads images as `studentResolution` says.
+  /// weights whose image processor limits, trims and pads images as its `resolution` says.
   ///
   /// - Precondition: the student's path is local.
   mutating func applyStudentResolution(in store: RunStore?) throws {
     if isExternal(.student) { return }
-    if let store { studentResolution = try store.resolution(given: studentResolution) }
-    if task == nil, studentResolution.side == nil { return }
-    models.student.path = try student(at: models.student.path, with: studentResolution)
+    if let store {
+      models.student.resolution = try store.resolution(given: models.student.resolution)
+    }
+    if task == nil, models.student.resolution.side == nil { return }
+    models.student.path = try student(at: models.student.path, with: models.student.resolution)
     guard var task else { return }
     // A student may also pad or trim because an earlier run has trained it that way.
     let processor = try? ModelOutline(models.student.path).imageProcessor

@@ -39,7 +39,7 @@ package struct Budget: Sendable {
     ledger = store.ledger
     amount = settings.budget
     prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
-    requests = (settings.teacherRequestLimit, teacherRoles)
+    requests = (settings.method.maxTeacherRequests, teacherRoles)
     spareRequests = settings.spareTeacherRequests
   }
 

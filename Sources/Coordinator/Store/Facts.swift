@@ -26,12 +26,29 @@ extension RunStore {
 
   /// Decodes a large JSON value from the blob whose digest the fact holds.
   public func largeValue<Value: Decodable>(_ key: String) throws -> Value? {
-    guard let blob = try fact(key).flatMap({ Digest(hex: $0) }) else { return nil }
-    return try JSONDecoder().decode(Value.self, from: Data(blobs.read(blob)))
+    try blob(key).map { try JSONDecoder().decode(Value.self, from: Data($0)) }
   }
 
   public func setLargeValue(_ key: String, _ value: some Encodable) throws {
     try setFact(key, blobs.put([UInt8](json(value))).hex)
+  }
+
+  /// The blob whose digest the fact holds; nil if there is none.
+  public func blob(_ key: String) throws -> [UInt8]? {
+    try fact(key).flatMap { Digest(hex: $0) }.map { try blobs.read($0) }
+  }
+
+  /// Stores a fact that has megabytes and changes often. Its previous blob is removed, unless the
+  /// run is being copied, so no other fact may have the same bytes.
+  public func replaceBlob(_ key: String, with bytes: [UInt8]) throws {
+    let previous = try fact(key).flatMap { Digest(hex: $0) }
+    let digest = try blobs.put(bytes)
+    try setFact(key, digest.hex)
+    guard let previous, previous != digest, let lock = CopyLock(folder: folder, alone: true) else {
+      return
+    }
+    defer { withExtendedLifetime(lock) {} }
+    try blobs.remove(previous)
   }
 }
 

@@ -44,9 +44,9 @@ public struct Ledger: Sendable {
     case result(Digest, GenerationResult, isBilled: Bool)
   }
 
-  /// `charges` has a row for each request to an endpoint that has ended. `totals` has their sums,
-  /// and the requests that are in flight, or were when a process was killed. `refusals` has
-  /// the parameters that an endpoint does not take.
+  /// `charges` has a row for each request to an endpoint that has ended, so that a user can check a
+  /// bill. `totals` has their sums, and the requests that are in flight, or were when a process was
+  /// killed. `refusals` has the parameters that an endpoint does not take.
   static let tables = """
     CREATE TABLE results (
       id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,

@@ -29,12 +29,12 @@ public struct JudgeTrial: Hashable, Sendable {
     public var used: ScoreSource
     /// Of the last way in which the judge was asked.
     public var check: JudgeCheck
-    /// The pairs whose wrong answer it scores about as high as the right one. Absent in comd 3.0.
-    public var acceptedWrongAnswers: Int?
+    /// The pairs whose wrong answer it scores about as high as the right one.
+    public var acceptedWrongAnswers: Int
 
     /// A judge that gives 9 to every right answer and 8 to every wrong one can rank them, but would
     /// let any student agree with its teacher.
-    public var isLenient: Bool { (acceptedWrongAnswers ?? 0) > check.pairs / 3 }
+    public var isLenient: Bool { acceptedWrongAnswers > check.pairs / 3 }
   }
 
   /// With fewer pairs, the judge is not tested.
@@ -149,7 +149,7 @@ extension JudgeTrial.Outcome: CustomStringConvertible {
     let result =
       "prefers the matching answer in \(check.agreed) of \(check.pairs) test pairs"
       + (undecided > 0 ? " (\(undecided) are ties or have no scores)" : "")
-    if used != .agreement, isLenient, let acceptedWrongAnswers {
+    if used != .agreement, isLenient {
       return "the judge \(result), but scores \(acceptedWrongAnswers) of the wrong answers almost "
         + "as high, so the verdict does not use it. To use a judge, set a stricter one as "
         + "`models.judge` in a new run"

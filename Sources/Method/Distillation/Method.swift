@@ -61,8 +61,8 @@ public struct Method: Hashable, Codable, Sendable {
 
   // The rest is not in the paper.
 
-  /// The most requests to teacher, judge and augmentor together; nil for no limit. A task has its
-  /// own.
+  /// The most requests to teacher, judge and augmentor together; nil for no limit. With 0, a task
+  /// uses only the answers of an earlier run.
   public var maxTeacherRequests: Int?
   /// The source of scores that the user has asked for, also by naming a judge; nil for neither.
   public var requestedScores: ScoreSource?

@@ -23,8 +23,7 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     public var text: String
     /// 1 if it agrees with the teacher's answer, and otherwise 0, also if it is not measured.
     public var agreement: Double
-    /// Absent in comd 3.0.
-    public var gradedBy: Grader?
+    public var gradedBy: Grader
 
     public init(_ text: String, agreement: Double, gradedBy: Grader = .rules) {
       self.text = text

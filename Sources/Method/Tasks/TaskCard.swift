@@ -39,7 +39,8 @@ public struct TaskCard: Hashable, Codable, Sendable {
   /// The stored form of `pixelMapping`. The key is absent for the standard mapping.
   private var ownPixelMapping: PixelMapping?
 
-  /// Whether the student is a classifier whose encoder was not fine-tuned.
+  /// Whether the student is a classifier with a frozen encoder. One of 3.0 may have a fine-tuned
+  /// encoder instead.
   public var isFrozenClassifier: Bool { features != nil }
 
   /// How the student's images were read. Its teacher's are read in the same way.

@@ -44,7 +44,7 @@ extension ModelOutline {
 package func outlineForForecast(_ settings: RunSettings) throws -> ModelOutline {
   let outline = try ModelOutline(settings.models.student.path)
   let smallestSide = outline.tileSide ?? inputSidesWithoutTiles[0]
-  guard settings.studentResolution == .auto,
+  guard settings.models.student.resolution == .auto,
     let limited = outline.imageProcessor?.limited(toSide: smallestSide)
   else { return outline }
   return ModelOutline(outline.config, limited)

@@ -19,7 +19,7 @@ extension Fact {
   /// True if `--results-from` has filled the ledger before the run started.
   static let hasImportedResults = "has_imported_results"
   /// The instruction file's short answers.
-  static let knownAnswers = "known_answers"
+  static let answerKey = "answer_key"
   /// The digest of the images for which first instructions were last requested.
   static let bootstrapImages = "bootstrap_images"
 

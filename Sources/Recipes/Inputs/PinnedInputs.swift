@@ -11,18 +11,25 @@ package import ComdStore
 // A run pins its inputs by storing a digest of each. It refuses to resume if one has changed,
 // because answers to old and new instructions would otherwise be mixed.
 
+private let tokenLimitsSection = "max_new_tokens"
+
 extension RunStore {
-  /// Whether `max_new_tokens` may still change, which it may until the first fine-tuning. A run
-  /// stops before that if reasoning uses up the tokens.
-  package func allowsNewTokenLimits() throws -> Bool {
-    try phase() != .finished && trainings().allSatisfy { $0.plan.training == .pretraining }
+  /// The sections of the settings on which nothing depends yet, although the run may have started.
+  ///
+  /// `max_new_tokens` may change until the first fine-tuning, because a run stops before that if
+  /// reasoning uses up the tokens. While the teacher writes the first instructions, most other
+  /// settings may still be corrected, too.
+  package func unusedSections() throws -> Set<String> {
+    let isBeforeFineTuning =
+      try phase() != .finished && trainings().allSatisfy { $0.plan.training == .pretraining }
       && students().allSatisfy { $0.iteration == 0 }
+    let limits: Set = isBeforeFineTuning ? [tokenLimitsSection] : []
+    guard try phase() == .bootstrapping, try !hasFixedInputs() else { return limits }
+    return limits.union(["data", "evaluate", "pretrain", "finetune"])
   }
 }
 
 extension Preparation {
-  private static let tokenLimitsSection = "max_new_tokens"
-
   /// Pins the settings that results depend on, and the contents of the input files.
   ///
   /// - Throws: `PreparationError.otherInputs` if the run was started with different inputs.
@@ -30,7 +37,7 @@ extension Preparation {
     let current = try currentInputs()
     var pinned: [String: String] = try store.value(Fact.pinned) ?? [:]
 
-    let unused = try unusedSections()
+    let unused = try store.unusedSections()
     let changed = current.filter { $0.differs(from: pinned) && !unused.contains($0.section) }
     if !changed.isEmpty {
       // Everything may change until the run starts.
@@ -41,7 +48,7 @@ extension Preparation {
       try? FileManager.default.removeItem(atPath: folder.skipped)
     }
 
-    let tokenLimits = current.filter { $0.section == Self.tokenLimitsSection }
+    let tokenLimits = current.filter { $0.section == tokenLimitsSection }
     if tokenLimits.contains(where: { $0.differs(from: pinned) }) {
       try store.discardUnfinishedJobs()
     }
@@ -68,14 +75,6 @@ extension Preparation {
       }
     }
     return inputs.values.sorted { $0.key < $1.key }
-  }
-
-  /// The sections of the settings on which nothing depends yet, although the run may have started.
-  /// While the teacher writes the first instructions, most may still be corrected.
-  private func unusedSections() throws -> Set<String> {
-    let limits: Set = try store.allowsNewTokenLimits() ? [Self.tokenLimitsSection] : []
-    guard try store.phase() == .bootstrapping, try !store.hasFixedInputs() else { return limits }
-    return limits.union(["data", "evaluate", "pretrain", "finetune"])
   }
 
   /// Names changed settings together by their sections, and then each changed file.

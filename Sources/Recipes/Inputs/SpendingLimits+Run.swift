@@ -21,7 +21,7 @@ extension SpendingLimits {
   }
 
   init(_ settings: RunSettings?) {
-    self.init(maxRequests: settings?.teacherRequestLimit, budget: settings?.budget)
+    self.init(maxRequests: settings?.method.maxTeacherRequests, budget: settings?.budget)
     price = settings?.endpoints[.teacher]?.price
   }
 

@@ -1,6 +1,6 @@
 import ComdBlobStore
 import ComdCoordinatorRuntime
-import ComdDomain
+package import ComdDomain
 import ComdSettings
 import ComdStore
 import ComdWireFormat
@@ -10,8 +10,8 @@ import Foundation
 ///
 /// A student knows these images, so no run that continues from it may validate on them. The list is
 /// a file in the student's folder, so that a copy has it too. Each line is an image's SHA-256.
-enum TrainedImages {
-  static let fileName = "comd_trained_images.txt"
+package enum TrainedImages {
+  package static let fileName = "comd_trained_images.txt"
 
   static func encode(_ images: Set<Digest>) -> [UInt8] {
     Array(images.sorted().map { $0.hex + "\n" }.joined().utf8)
@@ -20,7 +20,7 @@ enum TrainedImages {
   /// It is empty for a model without the file.
   ///
   /// - Throws: `PreparationError.model` if the file is damaged.
-  static func read(ofModelAt path: String) throws -> Set<Digest> {
+  package static func read(ofModelAt path: String) throws -> Set<Digest> {
     // A model with another resolution is a folder of links to the original's files.
     let config = URL(filePath: path + "/config.json").resolvingSymlinksInPath()
     let files = [path, config.deletingLastPathComponent().path].map { $0 + "/" + fileName }

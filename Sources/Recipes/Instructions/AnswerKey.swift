@@ -19,7 +19,7 @@ struct AnswerKey {
       byID["\(instruction.id.number)"] = reference
     }
     if byID.isEmpty { return }
-    try store.setLargeValue(Fact.knownAnswers, byID)
+    try store.setLargeValue(Fact.answerKey, byID)
   }
 
   /// How often the judge preferred the correct answer when exactly one model was correct.
@@ -33,7 +33,7 @@ struct AnswerKey {
     if let known: Kept = try? store.value(fact), known.assessed == assessed {
       return known.check
     }
-    guard let answers: [String: String] = try store.largeValue(Fact.knownAnswers) else {
+    guard let answers: [String: String] = try store.largeValue(Fact.answerKey) else {
       return nil
     }
     var check = JudgeCheck()

@@ -102,7 +102,7 @@ final class CertificationRounds {
 
   /// About how many requests the limits leave, after all commands on the run; nil for any number.
   private func requestsLeft(after answers: KnownAnswers) throws -> Int? {
-    let byReplies = settings.teacherRequestLimit.map { $0 - answers.teacher.count }
+    let byReplies = settings.method.maxTeacherRequests.map { $0 - answers.teacher.count }
     let byLedger = try Budget(settings, store: store).outlook().answers
     let byJobs = try JobLimit(settings, store: store)?.requestsLeft
     return [byReplies, byLedger, byJobs].compactMap(\.self).min()

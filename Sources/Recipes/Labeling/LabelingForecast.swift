@@ -32,7 +32,7 @@ struct LabelingForecast {
     let known = split.evaluation.count + split.training.count
     let paid = split.evaluation.count + split.training.count { $0.label == nil }
     let outlook = try Budget(task.settings, store: task.store).outlook()
-    let leftByCount = task.options.maxTeacherRequests - paid
+    let leftByCount = task.settings.plannedRequestLimit - paid
     let (count, forecast) = LabelingPlan.next(
       errors: uncertainty.errors, unanswered: max(0, split.images - known), images: split.images,
       agreement: agreement, trained: uncertainty.examples,

@@ -41,7 +41,7 @@ package struct AnsweredImages: Sendable {
   /// The run's `--group-by`.
   package var grouping: Grouping?
   /// See `TaskSplit.hasSelectedImages`.
-  package var hasSelectedImages: Bool?
+  package var hasSelectedImages = false
   /// The images that a continued student was trained on before this run. A review draws none.
   package var seenBefore: [Image]?
   /// Random training images on which the class names contradict the teacher. Their `student` is the

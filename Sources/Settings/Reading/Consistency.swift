@@ -86,7 +86,7 @@ extension SettingsResolver {
     if let conflict = settings.classifierConflict {
       return refuse("models.student.encoder", conflict)
     }
-    let resolution = settings.studentResolution
+    let resolution = settings.models.student.resolution
     let sides = classifier.encoders.compactMap(\.pixels)
     if resolution.isAdjusted {
       refuse("models.student.resolution", "a classifier neither pads nor trims images")
@@ -106,7 +106,7 @@ extension SettingsResolver {
       if settings.method.maxTeacherRequests == 0 {
         refuse("method.max_teacher_requests", "0 is only for a run with \(key: "task.prompt")")
       }
-      if settings.studentResolution.isAdjusted {
+      if settings.models.student.resolution.isAdjusted {
         refuse(
           "models.student.resolution",
           "padding and trimming need \(key: "task.prompt"); without it, give a number of pixels")

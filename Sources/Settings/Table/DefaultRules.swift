@@ -140,14 +140,14 @@ extension DefaultValue<Int> {
     continues as long as that saves requests
     """
   ) { context in
-    guard context.settings.classifier != nil, let task = context.settings.task else { return 1 }
+    guard context.settings.classifier != nil else { return 1 }
     if let iterations = context.environment.classifierIterations { return iterations }
+    let limit = context.settings.plannedRequestLimit
     let selectionPays =
       context.given("method.selection") != SelectionRule.random
-      && task.maxTeacherRequests >= Thresholds.selectionRequests
+      && limit >= Thresholds.selectionRequests
       && context.environment.hasImages(
-        context.settings.data.images, Thresholds.selectionImagesPerRequest * task.maxTeacherRequests
-      )
+        context.settings.data.images, Thresholds.selectionImagesPerRequest * limit)
     return selectionPays ? 4 : 1
   }
 

@@ -115,43 +115,19 @@ extension Member<TaskSettings.Resolution> {
   /// For any role but the student.
   static func resolution(of role: ModelRole) -> Self {
     Self(
-      get: { settings in
-        if let task = settings.task { return task.teacherResolution }
-        guard let endpoint = settings.endpoints[role] else {
-          return settings.model(of: role)?.resolution
-        }
-        return endpoint.imageSide.map { .pixels($0) } ?? .original
-      },
+      get: { $0.model(of: role)?.resolution },
       set: { settings, resolution in
+        settings[modelOf: role].resolution = resolution
         let side = resolution.teacherSide(for: settings.task?.definition)
         settings.endpoints[role]?.imageSide = side
-        if settings.task != nil {
-          settings.task?.teacherResolution = resolution
-        } else if settings.endpoints[role] == nil {
-          settings[modelOf: role].resolution = resolution
-        }
       })
   }
 }
 
 extension Member<Int> {
-  /// A task always has a number, for which the largest one stands in if there is no limit.
   static let requestLimit = Self(
-    get: { settings in
-      let largest = TaskSettings.maxTeacherRequestsRange.upperBound
-      guard let task = settings.task else {
-        return settings.method.maxTeacherRequests ?? RunSettings.noRequestLimit
-      }
-      return task.maxTeacherRequests < largest
-        ? task.maxTeacherRequests : RunSettings.noRequestLimit
-    },
-    set: { settings, limit in
-      if settings.task == nil {
-        settings.method.maxTeacherRequests = limit == RunSettings.noRequestLimit ? nil : limit
-      }
-      settings.task?.maxTeacherRequests = min(
-        limit, TaskSettings.maxTeacherRequestsRange.upperBound)
-    })
+    get: { $0.method.maxTeacherRequests ?? RunSettings.noRequestLimit },
+    set: { $0.method.maxTeacherRequests = $1 == RunSettings.noRequestLimit ? nil : $1 })
 
   static let answerTokens = Self(
     get: { $0.maxTokens.answer },

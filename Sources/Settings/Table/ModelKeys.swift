@@ -46,7 +46,7 @@ public struct ModelKeys: Sendable {
     switch role {
     case .student:
       resolution = Setting(
-        section + ".resolution", .studentResolution, in: .member(\.studentResolution),
+        section + ".resolution", .studentResolution, in: .member(\.models.student.resolution),
         default: .constant(.auto), paper: .original,
         flag: SettingFlag("resolution", "pixels", in: .student),
         help: """

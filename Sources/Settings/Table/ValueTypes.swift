@@ -74,7 +74,8 @@ extension ValueType<String> {
   }
 }
 
-func jsonText(_ object: Any) -> String? {
+/// The text of a JSON value with sorted keys, which is part of an endpoint's identity.
+package func jsonText(_ object: Any) -> String? {
   guard JSONSerialization.isValidJSONObject(object),
     let data = try? JSONSerialization.data(
       withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])

@@ -8,16 +8,17 @@ struct DataCheck: AsyncParsableCommand {
     discussion: """
       Like `comd run --preview`, it checks the models and the data, reports skipped records, and \
       estimates requests, cost, memory and the student's time. It does not ask the teacher, so it \
-      shows no answers. With --dir, a run started in that folder does not read the data again.
+      shows no answers. With --dir, a run started in that folder does not read the data again. \
+      \(SettingOptions.discussion)
 
       Example:
         comd data check --config cluster.yaml --dir runs/first
       """)
 
-  @Option(help: "The run's config file.", completion: .file())
-  var config: String
+  @OptionGroup var settings: SettingOptions
   @Option(name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"))
   var folder: String?
+  @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
 
   func run() async throws {
@@ -26,7 +27,8 @@ struct DataCheck: AsyncParsableCommand {
     var reporter = terminal
     reporter.serviceLog = makeQuietLogger
     let run = try Run(
-      .config(config), folder: folder ?? scratch.path + "/run", resultsFrom: nil, reporter)
+      settings.options(), folder: folder ?? scratch.path + "/run",
+      resultsFrom: others.resultsFrom, reporter)
     try await facts.showPreview { try await run.preview(asksTeacher: false) }
   }
 }

@@ -43,6 +43,8 @@ struct Label: AsyncParsableCommand {
   var folder: String?
   @Option(help: "Number of worker processes for training (default: by cores and memory).")
   var workers: Int?
+  @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
+  var threads: Int?
   @Option(
     help: ArgumentHelp(
       "Predict the folder on a cluster, as `comd predict` does.", valueName: "config"),
@@ -56,6 +58,7 @@ struct Label: AsyncParsableCommand {
 
   func validate() throws {
     try require("--workers", workers, in: 1...256)
+    try require("--threads", threads, in: 1...256)
     try requireFile("--cluster", cluster)
   }
 
@@ -81,7 +84,8 @@ struct Label: AsyncParsableCommand {
     do {
       summary = try await withDashboard(of: labeling.run, allowsOtherPort: true) {
         try await labeling.label(
-          on: .processes(workers), predictingOn: placement, threads: defaultThreads())
+          on: .processes(workers), predictingOn: placement,
+          threads: threads.map { $0 * workers } ?? defaultThreads())
       }
     } catch is CancellationError {
       throw ComdError.stopped("stopped; rerun the same command to resume")

@@ -2,6 +2,7 @@ import ArgumentParser
 import Comd
 import ComdFormats
 import Foundation
+import ComdRecipes
 import ComdTasks
 import ComdTransformer
 
@@ -95,10 +96,13 @@ struct Convert: ParsableCommand {
       try model.save(
         gguf: out + "/model.gguf", mmproj: out + "/mmproj.gguf", precision: precision.precision)
     }
-    // A student keeps its task.
-    let card = try ModelSource.path(of: source, terminal) + "/" + TaskCard.fileName
-    if to != .gguf, let content = FileManager.default.contents(atPath: card) {
-      try write(content, toFile: out + "/" + TaskCard.fileName)
+    // A student keeps its task, and the list of its training images.
+    let folder = try ModelSource.path(of: source, terminal)
+    for name in [TaskCard.fileName, TrainedImages.fileName] where to != .gguf {
+      guard let content = FileManager.default.contents(atPath: folder + "/" + name) else {
+        continue
+      }
+      try write(content, toFile: out + "/" + name)
     }
     printFact(out)
   }

@@ -31,8 +31,7 @@ extension Verdict {
   public struct Agreement: Codable, Equatable, Sendable {
     public var name: String
     public var student: Proportion
-    /// The agreement of the student before fine-tuning. It is absent for a classifier whose encoder
-    /// is frozen.
+    /// The agreement of the student before fine-tuning. It is absent for a classifier.
     public var untrained: Proportion?
     /// The agreement of a model that always gives the most frequent answer of the training set.
     public var majority: Proportion

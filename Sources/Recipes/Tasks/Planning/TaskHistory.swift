@@ -19,8 +19,11 @@ import Foundation
 ///   must not be validated on.
 struct TaskHistory {
   let hasImportedResults: Bool
-  /// The splits of the student's runs; nil if one of those runs cannot be found.
-  let studentSplits: [TaskSplit]?
+  /// The splits of the student's runs, as far as those can be found. They tell how the training
+  /// images were chosen, which the student's own list does not.
+  let studentSplits: [TaskSplit]
+  /// Whether the student has been trained on a task, but has neither its list nor its run.
+  let hasUnknownTrainingImages: Bool
   /// The images that the student has been trained on, in any kind of run.
   let trainedBefore: Set<Digest>
   /// The names of the images that a preview has paid for. If the folder has changed since, they are
@@ -36,10 +39,20 @@ struct TaskHistory {
     progress = preparation.progress
     hasImportedResults = try preparation.store.value(Fact.hasImportedResults) == true
 
-    let splits = try splitsOfStudent(in: preparation.settings)
+    var splits: [TaskSplit] = []
+    var hasUnknownTrainingImages = false
+    for student in preparation.settings.taskStudents {
+      if let run = try? RunStore(reusing: student + "/.."), let plan = try run.taskPlan() {
+        splits.append(try run.split(of: plan))
+      } else if try TrainedImages.read(ofModelAt: student).isEmpty {
+        hasUnknownTrainingImages = true
+      }
+    }
     studentSplits = splits
+    self.hasUnknownTrainingImages = hasUnknownTrainingImages
+    // A student of 3.0 has no list.
     trainedBefore = try preparation.settings.imagesKnownToStudent()
-      .union((splits ?? []).flatMap(\.training).map(\.digest))
+      .union(splits.flatMap(\.training).map(\.digest))
 
     let preview = try preparation.store.taskPlan()?.split
     let previewImages = preview.map { $0.evaluation + $0.training } ?? []
@@ -51,7 +64,7 @@ struct TaskHistory {
 
   /// See `AnsweredImages.seenBefore`.
   var seenBefore: [AnsweredImages.Image] {
-    let trained = (studentSplits ?? []).flatMap(\.training)
+    let trained = studentSplits.flatMap(\.training)
     return trained.map { AnsweredImages.Image(name: $0.name, digest: $0.digest) }
   }
 
@@ -76,18 +89,12 @@ struct TaskHistory {
   }
 }
 
-/// The splits of the runs that the student comes from, if it is a task's student already; nil if
-/// one of them is unknown.
-private func splitsOfStudent(in settings: RunSettings) throws -> [TaskSplit]? {
-  let paths = settings.classifier?.encoders.map(\.model) ?? [settings.models.student.path]
-  var splits: [TaskSplit] = []
-  for path in paths where FileManager.default.fileExists(atPath: path + "/" + TaskCard.fileName) {
-    guard let run = try? RunStore(reusing: path + "/.."), let plan = try run.taskPlan() else {
-      return nil
-    }
-    splits.append(try run.split(of: plan))
+extension RunSettings {
+  /// The folders of the models that this run starts from, and that are a task's student already.
+  fileprivate var taskStudents: [String] {
+    let paths = classifier?.encoders.map(\.model) ?? [models.student.path]
+    return paths.filter { FileManager.default.fileExists(atPath: $0 + "/" + TaskCard.fileName) }
   }
-  return splits
 }
 
 /// The ledger's answers of this run's teacher to this run's prompt.

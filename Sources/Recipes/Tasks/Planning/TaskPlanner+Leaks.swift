@@ -10,7 +10,7 @@ extension TaskPlanner {
   func leaks(of split: TaskSplit, lookalikes: Int, after history: TaskHistory) -> [Verdict.Leak] {
     if split.validation.isEmpty { return [] }
     let validation = Set(split.validation.map(\.digest))
-    let studentSplits = history.studentSplits ?? []
+    let studentSplits = history.studentSplits
     var leaks: [Verdict.Leak] = []
     if studentSplits.contains(where: { reusesSurvivors(of: $0, in: validation) }) {
       leaks.append(.deletedValidationImages)
@@ -20,7 +20,7 @@ extension TaskPlanner {
       leaks.append(.selectedTrainingImages)
     }
     if lookalikes > 0 { leaks.append(.lookalikes(images: lookalikes)) }
-    if history.studentSplits == nil { leaks.append(.unknownTrainingImages) }
+    if history.hasUnknownTrainingImages { leaks.append(.unknownTrainingImages) }
     return leaks
   }
 

@@ -78,7 +78,7 @@ extension TaskPlanner {
   /// - Throws: `PreparationError` if the split leaves too little to learn from or to validate on.
   func requireUsable(_ split: TaskSplit, needsValidation: Bool) throws {
     let problem: String
-    if needsValidation, split.validation.isEmpty, task.maxTeacherRequests == 0 {
+    if needsValidation, split.validation.isEmpty, settings.method.maxTeacherRequests == 0 {
       problem = "the teacher has to answer a validation set: raise --max-teacher-requests"
     } else if needsValidation, split.validation.isEmpty {
       problem =

@@ -114,13 +114,13 @@ final class TaskPlanner {
     let calibrates = task.calibrates && task.definition.choices != nil && !settings.hasHumanTeacher
     let priorCount = calibrates ? priorImageCount : 0
     let priorImages = try (0..<priorCount).map { try store.blobs.put(priorImage($0).png()) }
-    let priorShare = task.maxTeacherRequests == 0 ? 0 : priorCount
+    let priorShare = settings.plannedRequestLimit == 0 ? 0 : priorCount
     let priorRequests = try priorImages.prefix(priorShare).count { try !history.isImported($0) }
 
     let wasted = try store.updateWastedRequests(for: history.teacherAndPrompt)
     if wasted > 0 { log.notice("earlier previews have used \(wasted) of the teacher's requests") }
 
-    let left = task.maxTeacherRequests - settings.spareTeacherRequests - priorShare - wasted
+    let left = settings.plannedRequestLimit - settings.spareTeacherRequests - priorShare - wasted
     return DividedLimit(
       priorImages: priorImages, priorRequests: priorRequests, imageRequests: max(0, left))
   }
