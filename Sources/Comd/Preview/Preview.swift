@@ -1,5 +1,6 @@
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
+import ComdDistillation
 import ComdDomain
 import ComdExecutors
 import ComdRecipes

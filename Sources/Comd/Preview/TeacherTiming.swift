@@ -1,4 +1,5 @@
 import ComdCoordinatorRuntime
+import ComdDistillation
 import ComdDomain
 import ComdInference
 import ComdSettings

@@ -1,5 +1,6 @@
 import ComdBlobStore
 package import ComdCoordinatorCore
+import ComdDistillation
 package import ComdDomain
 package import ComdEndpoints
 import Foundation

@@ -1,4 +1,5 @@
 import ComdCoordinatorCore
+import ComdDistillation
 import ComdDomain
 package import ComdSettings
 package import ComdStore
