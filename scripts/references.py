@@ -160,7 +160,7 @@ def keyword_class(group, members):
 
 def wrapped_literal(text):
     """A string literal for a dictionary's value, in several lines if it is long."""
-    lines = textwrap.wrap(text, 80, drop_whitespace=False)
+    lines = textwrap.wrap(text, 84, drop_whitespace=False)
     if len(lines) == 1:
         return json.dumps(text)
     return "(\n" + "".join(f"        {json.dumps(line)}\n" for line in lines) + "    )"

@@ -4,6 +4,9 @@ extension RunSettings {
   /// The value of the option `maxTeacherRequests` that stands for `none`.
   public static let noRequestLimit = Int.max
 
+  /// The method's limit, for the coordinator, which knows nothing else about methods.
+  public var requestLimit: Int? { method.maxTeacherRequests }
+
   /// The limit that a task plans with. The largest possible one stands in if there is none.
   public var plannedRequestLimit: Int {
     method.maxTeacherRequests ?? TaskSettings.maxTeacherRequestsRange.upperBound

@@ -183,11 +183,11 @@ final class ThermalImageTests: Sendable {
     let ofRun = await #expect(throws: ComdError.self) {
       try await Run(options, folder: folder.path("run"))
     }
-    let ofPredict = await #expect(throws: ComdError.self) {
+    let ofPredict = await #expect(throws: SettingsError.self) {
       try await predictWithTeacher(ImageOptions(pixelRange: .full))
     }
-    for error in [ofRun, ofPredict] {
-      #expect(error.map { "\($0)" }?.contains("16 of 16 sampled images") == true)
+    for message in [ofRun?.description, ofPredict?.description] {
+      #expect(message?.contains("16 of 16 sampled images") == true)
     }
     #expect(server.requests.isEmpty)
 

@@ -342,7 +342,8 @@ struct ClassifierRunTests {
     #expect(try trial.report("first").verdict?.outcome == .unknown)
     #expect(first.output.components(separatedBy: "\n\n")[0].contains("within folders"))
     let files = try ["first/report.html", "first/student/README.md"].map(trial.text)
-    #expect((files + [first.output]).allSatisfy { $0.contains("tags: car") })
+    let text = try reportText(trial.report("first"))
+    #expect((files + [text]).allSatisfy { $0.contains("tags: car") })
 
     let requests = server.requests.count
     let lowered = try await trial.comd(more: command + ["--target", "0.05"])

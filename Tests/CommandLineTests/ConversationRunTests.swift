@@ -101,7 +101,8 @@ struct ConversationRunTests {
     try #"{"image": "run-00000.png", "conversations": [\#(turns)]}"#
       .write(toFile: cluster.folder + "/instructions.json", atomically: true, encoding: .utf8)
     try String(contentsOfFile: cluster.config, encoding: .utf8)
-      .replacing("turns: split,", with: "scores: agreement,")
+      .replacing("turns: split,", with: "")
+      .replacing("scores: expected", with: "scores: agreement")
       .replacing("captions: captions.json", with: "max_instructions: 4")
       .write(toFile: cluster.config, atomically: true, encoding: .utf8)
     let process = try ComdProcess(

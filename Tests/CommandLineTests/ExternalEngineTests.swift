@@ -25,7 +25,7 @@ private func cluster(serving: String) throws -> TinyCluster {
   // because external trainers receive only complete answers.
   let teacher = repository.appending(path: "Models/shapes/teacher").path
   let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
-    .replacing("judge_attempts: 2", with: "scores: agreement")
+    .replacing("scores: expected", with: "scores: agreement")
     .replacing("teacher: { path: teacher", with: "teacher: { path: \(teacher)")
     .replacing("answer: 6", with: "answer: 96")
   try Data(settings.utf8).write(to: URL(filePath: cluster.config))

@@ -52,6 +52,7 @@ struct SelectionRunTests {
       data: { images: data/images, instructions: data/instructions.json, validation_size: 20 }
       method: { iterations: 2, max_teacher_requests: 100, turns: split }
       max_new_tokens: { answer: 4 }
+      finetune: { batch_size: 16, num_train_epochs: 1 }
       """)
     let run = trial.folder.path("run")
     let (_, log) = try await trial.comd("run", "--config", config, "--dir", run)
@@ -83,7 +84,7 @@ struct SelectionRunTests {
     _ = try trial.folder.write("test.jsonl", items.joined(separator: "\n"))
     let options = ["--config", config, "--dir", trial.folder.path("run")]
     let (forecast, _) = try await trial.comd(more: ["data", "check"] + options)
-    #expect(forecast.contains(/teacher .* 110\s/) && forecast.contains(/augmentor .* 40\s/))
+    #expect(forecast.contains(/teacher .* 112\s/) && forecast.contains(/augmentor .* 42\s/))
     let (_, log) = try await trial.comd(more: ["run"] + options)
     #expect(log.contains("`selection: margin` has no effect"))
     #expect((150...158).contains(server.requests.count))

@@ -179,9 +179,10 @@ struct TaskRunTests {
         $0.prefix { $0 != "," }
       }
     }
-    #expect(validation(try trial.text("second/review.csv")) == validation(review))
+    // The higher limit extends the validation set.
+    #expect(Set(validation(try trial.text("second/review.csv"))).isSuperset(of: validation(review)))
     let verdict = try #require(try trial.report("second").verdict)
-    #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total == 14)
+    #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total ?? 0 >= 14)
     #expect(verdict.accuracy?.student.count ?? 0 > 7, "it has learned the corrections")
 
     // The second table has the labels, so that a third run can be given them.

@@ -93,7 +93,7 @@ struct WorldRunTests {
   private func settings(in folder: String, data: String) throws -> String {
     let method = """
       iterations: 2, min_new_instructions: 12600, turns: split, seed: 1, scores: expected, \
-      duplicates: rouge-l
+      duplicates: rouge-l, max_teacher_requests: none
       """
     let demo = top + "/Examples/shapes"
     let text = try String(contentsOfFile: demo + "/cluster.yaml", encoding: .utf8)

@@ -204,7 +204,13 @@ struct ResumptionTests {
       }
       let clean = try reference.anotherRun(seed: 6)
       _ = try RunStore(folder: clean.folder).importResults(from: tainted.folder)
-      #expect(try await clean.finish().differences(from: reference.outcome) == [], "\(kind)")
+      let outcome = try await clean.finish()
+      if scenario == .labeling {
+        // Its student also learns from the answers that the first run's certificate has paid for.
+        #expect(outcome.labels?.certificates.map(\.isMet) == [true], "\(kind)")
+      } else {
+        #expect(outcome.differences(from: reference.outcome) == [], "\(kind)")
+      }
       #expect(try tainted.store().ledger.known(clean.events.computedAddresses) == [], "\(kind)")
     }
   }

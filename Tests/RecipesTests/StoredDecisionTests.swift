@@ -11,7 +11,8 @@ struct StoredDecisionTests {
   func judgeTrial() throws {
     func decoded(tied: Int) throws -> JudgeTrialResult {
       let check = #"{"pairs": 24, "agreed": 20, "tied": \#(tied), "consistent": 0, "unread": 1}"#
-      let text = #"{"outcome": {"configured": "written", "used": "written", "check": \#(check)}}"#
+      let scores = #""configured": "written", "used": "written", "acceptedWrongAnswers": 0"#
+      let text = #"{"outcome": {\#(scores), "check": \#(check)}}"#
       return try JSONDecoder().decode(JudgeTrialResult.self, from: Data(text.utf8))
     }
     #expect(try decoded(tied: 3).outcome != nil)

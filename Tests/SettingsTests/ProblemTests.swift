@@ -175,7 +175,7 @@ struct ProblemTests {
   @Test(
     "a secret in the wrong place is not quoted",
     arguments: [
-      #"{ endpoint: "https://me:SECRET@h/v1", model: m }"#, #""https://h/v1?key=SECRET""#,
+      #"{ endpoint: "https://me:SECRET@h/v1", model: m }"#, #""https://me:SECRET@h/v1""#,
       #"{ endpoint: "h/v1?key=SECRET", model: m }"#, #"{ path: "https://me:SECRET@h/v1" }"#,
       #"{ endpoint: "https://h/v1", model: m, api_key: SECRET }"#,
       #"{ endpoint: "https://h/v1", model: m, api_key:SECRET }"#, "{ api_key: SECRET\u{1} }",

@@ -154,8 +154,5 @@ REMOVED = {
         "a classifier's encoder is frozen. For more accuracy, name another encoder or a "
         "vision-language model with --student"
     ),
-    "trial": (
-        "omit it. The check runs no timed trial; `comd run --preview` measures the "
-        "teacher"
-    ),
+    "trial": "omit it. The check runs no timed trial; `comd run --preview` measures the teacher",
 }

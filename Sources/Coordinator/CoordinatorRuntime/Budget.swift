@@ -1,6 +1,5 @@
 import ComdBlobStore
 package import ComdCoordinatorCore
-import ComdDistillation
 package import ComdDomain
 package import ComdEndpoints
 import Foundation
@@ -40,7 +39,7 @@ package struct Budget: Sendable {
     ledger = store.ledger
     amount = settings.budget
     prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
-    requests = (settings.method.maxTeacherRequests, teacherRoles)
+    requests = (settings.requestLimit, teacherRoles)
     spareRequests = settings.spareTeacherRequests
   }
 

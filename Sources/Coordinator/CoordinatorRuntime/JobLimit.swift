@@ -1,5 +1,4 @@
 import ComdCoordinatorCore
-import ComdDistillation
 import ComdDomain
 package import ComdSettings
 package import ComdStore
@@ -18,7 +17,7 @@ package struct JobLimit: Sendable {
   /// requests about its images, but may still have to calibrate its teacher.
   package init?(_ settings: RunSettings, store: RunStore) throws {
     guard settings.endpoints[.teacher] == nil || settings.hasHumanTeacher,
-      let limit = settings.method.maxTeacherRequests, limit > 0
+      let limit = settings.requestLimit, limit > 0
     else { return nil }
     self.limit = limit
     roles = settings.teacherRoles

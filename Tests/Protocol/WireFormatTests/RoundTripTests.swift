@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 627_433_535_469_470_585)
+    #expect(hash == 11_444_470_683_859_634_033)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

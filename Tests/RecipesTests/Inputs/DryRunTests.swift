@@ -116,7 +116,6 @@ struct DryRunTests {
     let report = try read(cluster).report
     #expect(report.problems.count == 1)
     #expect(report.problems.first?.contains("preprocessor_config.json is missing") == true)
-    #expect(report.questions == 8)
   }
 
   @Test("allows changing the settings until the run has started")

@@ -99,17 +99,17 @@ struct FineTuningSamplesTests {
 
   @Test("cover all iterations in the inference format, or follow the paper")
   func rounds() async throws {
-    func samples(instructions: Int, _ method: String) async throws -> [TrainingSample] {
-      let inputs = try TinyInputs(
-        instructions: instructions, method: "scores: agreement, " + method)
+    func samples(_ method: String) async throws -> (samples: [TrainingSample], pools: [Int]) {
+      let inputs = try TinyInputs(instructions: 1, method: "scores: agreement, " + method)
       let run = try MemoryRun(inputs, Workers { $0.role == .teacher ? "two" : $0.distinctText })
       run.settings.method.minNewInstructions = 100
-      try await run.finish()
-      return try self.samples(of: run)
+      let outcome = try await run.finish()
+      return (try self.samples(of: run), outcome.tuningPools.map(\.count))
     }
-    // The one image gets one instruction in the first two iterations, and two in the third.
-    #expect(try await samples(instructions: 1, "iterations: 3").map(\.branches.count) == [4])
-    let paper = try await samples(instructions: 1, "iterations: 3, preset: paper")
+    // All instructions are about one image.
+    let (standard, pools) = try await samples("iterations: 3")
+    #expect(pools.count == 3 && standard.flatMap(\.branches).count == pools.reduce(0, +))
+    let paper = try await samples("iterations: 3, preset: paper").samples
     #expect(paper.map(\.branches.count) == [0])
     #expect(paper.map { $0.parts.count { $0.part == .text("two") } } == [2])
   }

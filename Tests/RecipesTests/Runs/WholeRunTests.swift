@@ -82,7 +82,8 @@ private func run(
       let workerLog = workerLog
       group.addTask {
         let end = try await WorkerService(options, log: workerLog).run()
-        #expect(end == .runOver)
+        // A tainted run stops its workers.
+        #expect(end == .runOver || every != nil)
         return nil
       }
     }
@@ -292,7 +293,15 @@ struct WholeRunTests {
     let cluster = try TinyCluster(instructions: 48, extra: "verify: \(share)")
     defer { cluster.remove() }
     let right = try await run(cluster, workers: 1, name: "right")
-    let disturbed = try await run(cluster, workers: 4, name: "faulty", corruptFirstEvery: every)
+    let disturbed: Finished
+    do {
+      disturbed = try await run(cluster, workers: 4, name: "faulty", corruptFirstEvery: every)
+    } catch RunFailure.tainted(by: ["w1"]) where share != "100 %" {
+      // The timing decides whether the run has used an unverified result by then.
+      let clean = try await run(
+        cluster, workers: 2, name: "clean", resultsFrom: cluster.folder + "/faulty")
+      return try expectSameStudent(right, clean)
+    }
     try expectSameStudent(right, disturbed)
     let faulty = try #require(disturbed.report.list("wrong_workers"))
     #expect(faulty.compactMap { $0["name"] as? String } == ["w1"])
@@ -316,7 +325,7 @@ struct WholeRunTests {
         "{ path: teacher, chat_template: plain, precision: f32 }",
         with: "{ endpoint: \"\(server.url)\", model: m }"
       )
-      .replacing("method: {", with: "method: { scores: agreement,")
+      .replacing("scores: expected", with: "scores: agreement")
     try Data(text.utf8).write(to: URL(filePath: cluster.config))
     let run = try await run(cluster, workers: 4, name: "run", corruptFirstEvery: 2)
     #expect(run.report.list("wrong_workers")?.count == 1)

@@ -33,8 +33,8 @@ struct Label: AsyncParsableCommand {
       """)
 
   @OptionGroup var file: ConfigOptions
-  @OptionGroup var flags: SharedSettingFlags
   @OptionGroup(title: "Output and certificate") var certificate: CertificateOptions
+  @OptionGroup var flags: SharedSettingFlags
   @Option(
     name: .customLong("dir"),
     help: ArgumentHelp(

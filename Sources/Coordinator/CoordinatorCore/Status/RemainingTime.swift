@@ -19,6 +19,9 @@ public struct RemainingTime: Sendable {
   /// The estimate takes about this long to double or to halve, so that one slow batch does not
   /// make it jump.
   private static let doublingSeconds = 10.0
+  /// The status does not tell shorter estimates apart. They rise to this at once, because they would
+  /// otherwise count down faster than they may grow.
+  private static let lastMinute = 60.0
 
   /// The phases that this process has seen from their start to their end, oldest first.
   private var finished: [(work: PhaseForecast, seconds: Double)] = []
@@ -90,7 +93,8 @@ public struct RemainingTime: Sendable {
       let passed = max(0, now - latest.at)
       let expected = max(1, latest.seconds - passed)
       let factor = 1 + passed / Self.doublingSeconds
-      seconds = min(max(target, expected / factor), expected * factor)
+      let highest = max(expected, Self.lastMinute) * factor
+      seconds = min(max(target, expected / factor), highest)
     }
     latest = (seconds, now)
     return seconds
