@@ -45,6 +45,7 @@ class TrainingOptions(EndpointSettings, PlanSettings, StudentSettings, TaskOptio
         results_from: the folder of another run, whose answers are reused. They count toward
             `max_teacher_requests`; with 0, the teacher gets no request.
         workers: the number of worker processes.
+        threads: the number of threads of each worker.
         verbose: whether to show the logs of the coordinator and the workers.
     """
 
@@ -52,6 +53,7 @@ class TrainingOptions(EndpointSettings, PlanSettings, StudentSettings, TaskOptio
     set: Mapping[str, Any] | None
     results_from: StrPath | None
     workers: int | None
+    threads: int | None
     verbose: bool | None
 
 
@@ -59,12 +61,7 @@ class RunOptions(TrainingOptions, VerdictSettings, InstructionsSettings, total=F
     """The options of `run` and `preview`.
 
     This includes `TrainingOptions`, `VerdictSettings` and `InstructionsSettings`.
-
-    Attributes:
-        threads: the number of threads of each worker.
     """
-
-    threads: int | None
 
 
 class LabelOptions(TrainingOptions, total=False):

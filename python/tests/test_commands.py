@@ -22,8 +22,8 @@ class CommandTests(TaskTestCase):
     def test_an_error_has_the_message_and_the_exit_code_of_the_program(self):
         for options, message in [
             ({"images": "nowhere"}, "no file or folder 'nowhere'"),
-            ({"learning_rate": float("nan")}, "--learning-rate must be"),
-            ({"selection": "best"}, "--selection"),
+            ({"learning_rate": float("nan")}, "`learning_rate`: invalid value"),
+            ({"selection": "best"}, "`selection`"),
             ({"choices": None, "schema": {"type": "string", "pattern": "("}}, "pattern"),
         ]:
             with self.assertRaisesRegex(comd.ComdError, message) as caught:

@@ -19,8 +19,8 @@ public struct RemainingTime: Sendable {
   /// The estimate takes about this long to double or to halve, so that one slow batch does not
   /// make it jump.
   private static let doublingSeconds = 10.0
-  /// The status does not tell shorter estimates apart. They rise to this at once, because they would
-  /// otherwise count down faster than they may grow.
+  /// The status does not tell shorter estimates apart. They rise to this at once, because they
+  /// would otherwise count down faster than they may grow.
   private static let lastMinute = 60.0
 
   /// The phases that this process has seen from their start to their end, oldest first.
