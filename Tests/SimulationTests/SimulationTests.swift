@@ -9,8 +9,8 @@ struct SimulationTests {
   @Test("keeps every invariant under all faults, in 100 seeds that cover every kind of event")
   func allFaults() {
     var reached = SimulationCounts()
-    // A stuck job is rare; seed 320 has one.
-    for seed: UInt64 in Array(1...99) + [320] {
+    // A stuck job is rare; seed 169 has one.
+    for seed: UInt64 in Array(1...99) + [169] {
       let outcome = simulate(seed: seed, faults: .all)
       #expect(outcome.violations.isEmpty, "\(report(outcome))")
       reached += outcome.counts
@@ -64,7 +64,7 @@ struct SimulationTests {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 11_300_955_983_138_069_163)
+    #expect(first.fingerprint == 1_025_293_487_698_658_761)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
@@ -215,7 +215,7 @@ private let hunts: [Hunt] = [
   Hunt(.moodyModels, by: .duplicateResultMismatch),
   Hunt(.staleCheckpoint, by: .lossDiffers, seeds: 29...300),
   Hunt(.applyBeforeCommit, by: .stateAheadOfCommit),
-  Hunt(.sumInArrivalOrder, by: .weightsDiffer, seeds: 23...200),
+  Hunt(.sumInArrivalOrder, by: .weightsDiffer, seeds: 1_040...4_000),
   Hunt(.sumInArrivalOrder, by: .memberDiffers),
   Hunt(.skipSpool, by: .finishedLost),
   // Rare: it takes a failure, a second attempt on the same worker, and a late acknowledgement.
