@@ -1,8 +1,9 @@
 import ComdDomain
 import Foundation
-import ComdSettings
 import TestSupport
 import Testing
+
+@testable import ComdSettings
 
 @Suite("Redacted settings")
 struct RedactedSettingsTests {
@@ -70,6 +71,10 @@ struct RedactedSettingsTests {
     ] {
       #expect(first.contains(name), "\(name)")
     }
+    var given = try GivenSettings(yaml: shared, file: "/cluster.yaml")
+    #expect(given.omittedKeys.contains("models.teacher.extra_body"))
+    given.set("models.teacher.extra_body", to: "{ user: me }")
+    #expect(given.omittedKeys == ["engine.serve", "engine.train", "models.teacher.endpoint"])
     // The redacted settings still parse, without these entries.
     let again = try read(shared)
     #expect(again.endpoints[.teacher]?.url == "https://h/KEY/v1")

@@ -104,7 +104,8 @@ package struct Labeling: Sendable {
       throw SettingsError(key: "task.prompt", "labeling needs one")
     }
     guard options.target == nil else {
-      throw SettingsError(key: "task.target", "only for a run's verdict; labeling has an agreement")
+      throw ComdError.invalidInput(
+        "task.target is only for a run's verdict: remove that key, and pass --agreement")
     }
     let fractions = [targets.agreement] + targets.recall.values
     guard fractions.allSatisfy(TaskSettings.agreementRange.contains) else {

@@ -55,7 +55,9 @@ extension RunOptions {
     guard writesFile else { return }
     try store.setFact(Self.configTextFact, text)
     try write(Data(text.utf8), toFile: path)
-    if given.hasOverrides { reporter.info("saved these options as \(path)") }
+    if given.hasOverrides, defaults.announcesSaving {
+      reporter.info("saved these options as \(path)")
+    }
   }
 
   /// The changes that would invalidate results of the run that has started in the folder.

@@ -45,6 +45,12 @@ extension RunOptions {
         "these keys of \(given.file ?? "") belong to what has been replaced, so this run does not "
           + "use them: \(keys)")
     }
+    if !given.omittedKeys.isEmpty {
+      reporter.warning(
+        "\(given.file ?? "") was saved without what may be a secret in "
+          + "\(given.omittedKeys.joined(separator: ", ")). Give the whole value again, with its "
+          + "flag or --set: otherwise the settings differ, and stored answers may not match")
+    }
     if kept == nil {
       reportChoices(resolved, reporter)
     } else if let endpoint = resolved.settings.endpoints[.teacher],

@@ -20,6 +20,8 @@ public struct RunOptions: Hashable, Sendable {
     var classifierIterations: Int?
     /// Whether `comd run --config` can resume the run.
     var resumesFromConfig = true
+    /// False for a folder that is deleted afterward.
+    package var announcesSaving = true
   }
 
   package var given = GivenSettings()

@@ -133,6 +133,10 @@ extension SettingInfo {
     if key == table.teacher.name.key, !Teacher(name).isEndpoint, !Teacher(name).isHuman {
       try requireModel("--teacher", name)
     } else if key == table.student.name.key, name != ClassifierSettings.automatic {
+      // The message about a missing file would show the URL's secrets.
+      if name.contains(/\bhttps?:\//) {
+        throw ValidationError("--student: the student cannot be an endpoint; name a local model.")
+      }
       try requireModel("--student", ClassifierSettings.Encoder(name).model)
     }
   }

@@ -25,9 +25,9 @@ extension TaskRecipe {
     let selected = (split.perIteration ?? 0) * (settings.method.iterations - 1)
     let images = split.training + (split.candidates ?? []).prefix(max(0, selected))
     let instructions = images.numbered(after: 0, iteration: 1).map(task.definition.instruction)
-    let validation = planned.validation(of: task.definition).images.map { image in
+    let validation = split.evaluation.map { image in
       InstructionDraft(
-        images: [image], text: task.definition.prompt, type: .conversation,
+        images: [image.digest], text: task.definition.prompt, type: .conversation,
         lineage: .imported(record: "", turn: 0))
     }
     return RecipePlan(

@@ -65,8 +65,23 @@ extension RunSettings {
       }
       if let shown { lines.append(YAMLLine(key: setting.info.key, value: shown.description)) }
     }
-    let notice = "# Omitted, because it may contain API keys: \(omitted.joined(separator: ", "))\n"
+    let notice = omissionNotice + "\(omitted.joined(separator: ", "))\n"
     return (omitted.isEmpty ? "" : notice) + yamlText(of: lines)
+  }
+}
+
+private let omissionNotice = "# Omitted, because it may contain API keys: "
+
+extension GivenSettings {
+  /// The keys whose values a run has saved only in part, or not at all, and that have not been
+  /// given again.
+  package var omittedKeys: [String] {
+    let notice = fileText?.split(separator: "\n").first { $0.hasPrefix(omissionNotice) }
+    let keys = notice?.dropFirst(omissionNotice.count).split(separator: ", ") ?? []
+    return keys.map { String($0.prefix { $0 != " " }) }.filter { key in
+      SettingsTable.all.contains { $0.info.key == key } && !isOverridden(section: key)
+        && !droppedKeys.contains(key)
+    }
   }
 }
 

@@ -3,6 +3,7 @@ import Comd
 import ComdExecutors
 import ComdSettings
 import ComdRecipes
+import ComdStore
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -56,9 +57,12 @@ struct RunCommand: AsyncParsableCommand {
     let options = try file.options(applying: flags.apply)
     if file.config == nil, options.teacher.model.isEmpty, options.images == nil {
       if let earlier = others.resultsFrom {
+        // The config file of an earlier version has keys that are gone.
+        let isCurrent = (try? RunStore(reading: earlier)) != nil
+        let alternative = ", or name its config file: `\(retrainingCommand(after: earlier))`"
         throw ComdError.invalidInput(
-          "--results-from copies answers, but no options. Repeat the options of that run, or name "
-            + "its config file: `\(retrainingCommand(after: earlier))`")
+          "--results-from copies answers, but no options. Repeat the options of that run"
+            + (isCurrent ? alternative : ""))
       }
       throw ComdError.invalidInput(
         "pass either --config, or --teacher and --images. To resume a run or to change its "

@@ -26,8 +26,10 @@ struct DataCheck: AsyncParsableCommand {
     defer { scratch.remove() }
     var reporter = terminal
     reporter.serviceLog = makeQuietLogger
+    var options = try settings.options()
+    options.defaults.announcesSaving = folder != nil
     let run = try Run(
-      settings.options(), folder: folder ?? scratch.path + "/run",
+      options, folder: folder ?? scratch.path + "/run",
       resultsFrom: others.resultsFrom, reporter)
     try await facts.showPreview { try await run.preview(asksTeacher: false) }
   }
