@@ -48,7 +48,7 @@ models:
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
     # chat_template: own
     # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
-    # run keeps its first choice. See docs/generation.md. One of: auto, f32, bf16.
+    # run keeps its first choice. See docs/training.md. One of: auto, f32, bf16, w8a8.
     # precision: auto
     # The longer side of the student's images, or `original`. With auto, comd measures which
     # resolution the student needs. With task.prompt, 512:padded pads the images instead of

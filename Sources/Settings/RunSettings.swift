@@ -107,6 +107,11 @@ public struct RunSettings: Hashable, Sendable {
 
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining }
+
+  /// Whether no stage trains the weights of the student's language model, which `w8a8` requires.
+  public var freezesLanguageModel: Bool {
+    finetune.freezesLanguageModel && (!hasPretraining || pretrain.freezesLanguageModel)
+  }
 }
 
 /// Where the coordinator listens.

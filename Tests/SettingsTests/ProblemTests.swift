@@ -219,7 +219,23 @@ struct ProblemTests {
       data: { instructions: i.json, images: i }
       """)
     #expect(found.map(\.key) == ["models.student.precision"])
-    #expect(found.first.map { "\($0)".contains("auto, or one of: f32, bf16;") } == true)
+    #expect(found.first.map { "\($0)".contains("auto, or one of: f32, bf16, w8a8;") } == true)
+  }
+
+  @Test(
+    "w8a8 is allowed for a student only if its language model is frozen",
+    arguments: [("lora: true", true), ("trainable: projector", true), ("lora: false", false)])
+  func w8a8(finetune: String, isAllowed: Bool) {
+    let found = problems(
+      """
+      models:
+        teacher: { path: t }
+        student: { path: s, precision: w8a8 }
+      data: { instructions: i.json, images: i }
+      finetune: { \(finetune) }
+      """)
+    #expect(found.map(\.key) == (isAllowed ? [] : ["models.student.precision"]))
+    #expect(found.allSatisfy { "\($0)".contains("finetune.lora") })
   }
 
   @Test("LoRA is rejected in pretraining, with other trainable parts, and for unknown modules")

@@ -43,12 +43,19 @@ struct BenchTrain: ParsableCommand {
   }
 
   func run() throws {
-    let compute = try options.computing.compute()
+    let computing = options.computing
+    let isW8A8 = computing.precision == .w8a8 && lora != nil
+    let matmulFormat = try isW8A8 ? .f32 : computing.matmulFormat
+    let compute = try Compute(threads: computing.threads, isPinned: computing.pinsThreads)
     let adapters = lora.map { LoRAConfig(rank: $0, alpha: Double($0)) }
     let model = try
-      (model.map { try Model.load(ModelSource.path(of: $0, terminal), adapters: adapters, seed: 1) }
+      (model.map {
+        try Model.load(
+          ModelSource.path(of: $0, terminal), adapters: adapters, seed: 1,
+          w8a8Decoder: isW8A8 ? compute : nil)
+      }
       ?? Model.random(.decoder(shape.config), RandomInitialisation(seed: 1)))
-      .with(matmul: options.computing.matmulFormat)
+      .with(matmul: matmulFormat)
     let images = try benchImages(image, model)
     let trainer = Trainer(
       model: model,

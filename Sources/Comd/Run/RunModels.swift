@@ -60,7 +60,8 @@ extension RunSettings {
       }
       try model.findChatTemplate()
       guard model.usesDefaultPrecision else { return }
-      try model.choosePrecision(for: role, in: store, reporter)
+      let allows8Bit = role != .student || configured.freezesLanguageModel
+      try model.choosePrecision(for: role, allows8Bit: allows8Bit, in: store, reporter)
       if role == .student {
         // The student is validated in the precision in which it will be used.
         let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
@@ -185,9 +186,9 @@ extension RunStore {
 extension ModelSettings {
   /// Replaces `precision: auto` by the fastest precision that the role allows.
   fileprivate mutating func choosePrecision(
-    for role: ModelRole, in store: RunStore?, _ reporter: Reporter
+    for role: ModelRole, allows8Bit: Bool, in store: RunStore?, _ reporter: Reporter
   ) throws {
-    let fastest = defaultPrecision(ofModel: path, allows8Bit: role != .student)
+    let fastest = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
     precision = try store?.pinnedPrecision(named: role.rawValue, unlessStarted: fastest) ?? fastest
     usesDefaultPrecision = false
     if precision != .f32 {

@@ -38,7 +38,7 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   /// Whether the student is saved in bf16 if that costs nothing: see `TrainingState.encoding`.
   public var savesBF16 = false
   public var seed: UInt64
-  /// f32 or bf16.
+  /// f32 or bf16, or w8a8 if `freezesLanguageModel`.
   public var precision: Precision
 
   public init(
@@ -63,6 +63,9 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
     self.seed = seed
     self.precision = precision
   }
+
+  /// Whether the language model's own weights stay as they are, as with LoRA.
+  public var freezesLanguageModel: Bool { adapters != nil || !trained.includesLanguage }
 
   /// The most steps over `samples` samples: the last batch of an epoch may be smaller.
   public func steps(samples: Int) -> Int {

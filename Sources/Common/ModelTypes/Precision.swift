@@ -10,14 +10,17 @@ public enum Precision: String, Hashable, Codable, Sendable, CaseIterable {
   /// bits, or keep fewer bits if their file has fewer, and activations are rounded to 8 bits. The
   /// rest is as with `bf16`. `comd-dev parity precision` measures how much the answers change.
   case int8
-  /// Inference only: weights have 8 bits and a scale per output channel, activations 8 bits and a
-  /// scale per token, both after a Hadamard rotation. The vision tower's attention is in 8 bits,
-  /// too. Faster and more accurate than `int8`. Matrices that their file has quantized, a tied
-  /// embedding and the rest are as with `int8`.
+  /// Weights have 8 bits and a scale per output channel, activations 8 bits and a scale per token,
+  /// both after a Hadamard rotation. The vision tower's attention is in 8 bits, too. Faster and
+  /// more accurate than `int8`. Matrices that their file has quantized, a tied embedding and the
+  /// rest are as with `int8`.
+  ///
+  /// In training, it applies to a frozen vision tower and to the layers of a frozen language model,
+  /// forward and backward. The rest is in f32.
   case w8a8
 
-  /// Whether a model can be trained in this precision.
-  public var isTrainable: Bool { self == .f32 || self == .bf16 }
+  /// Whether a model can be trained in this precision. `w8a8` needs a frozen language model.
+  public var isTrainable: Bool { self != .int8 }
 }
 
 /// The floating-point format of matmul operands, the KV cache, and gradients sent between workers.

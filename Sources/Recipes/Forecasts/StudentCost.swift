@@ -16,6 +16,10 @@ struct StudentCost {
   /// For one training sample in one epoch.
   let perSample: Double
 
+  /// Training gains less from w8a8 than inference does, because a part of each step stays in f32.
+  /// Measured with AVX2: see docs/log/training.md.
+  private static let w8a8Speedup = 1.5
+
   /// - Parameter shape: the shape of a typical sample.
   init(_ settings: RunSettings, like shape: SampleShape) throws {
     let cost = try outlineForForecast(settings).cost(of: shape.size)
@@ -26,7 +30,11 @@ struct StudentCost {
     let decoderPasses = Double(TrainingPasses.ofDecoder(settings))
     perImage = coreSeconds(of: tower - towerPerPass, in: settings.answeringPrecision ?? precision)
     perAnswer = coreSeconds(of: towerPerPass + decoder, in: precision)
-    perSample = coreSeconds(of: towerPerPass + decoderPasses * decoder, in: precision)
+    let training = towerPerPass + decoderPasses * decoder
+    perSample =
+      precision == .w8a8
+      ? coreSeconds(of: training, in: .f32) / Self.w8a8Speedup
+      : coreSeconds(of: training, in: precision)
   }
 }
 

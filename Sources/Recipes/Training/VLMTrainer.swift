@@ -98,6 +98,8 @@ extension RunInputs {
     var arguments = arguments
     arguments.seed = Seeds(run: settings.method.seed).training(id)
     arguments.precision = settings.models.student.precision
+    // A student that trains in w8a8 also answers in it, so its vision encoder runs in it, too.
+    if arguments.precision == .w8a8 { arguments.inferencePrecision = .w8a8 }
     return TrainingPlan(
       training: id, model: student, dataset: dataset, arguments: arguments,
       stepsTotal: arguments.steps(samples: samples.count), checkpoint: nil)

@@ -125,6 +125,14 @@ extension SettingsResolver {
         "finetune.trainable",
         "LoRA trains the projector and the adapters: set projector-and-language, or remove lora")
     }
+    if settings.models.student.precision == .w8a8, settings.classifier == nil,
+      !settings.freezesLanguageModel
+    {
+      let key = settings.finetune.freezesLanguageModel ? "pretrain.trainable" : "finetune.lora"
+      refuse(
+        "models.student.precision",
+        "w8a8 cannot train the language model's weights: use auto, or freeze them with \(key: key)")
+    }
     if settings.engine?.train != nil, settings.finetune.stopsEarly {
       refuse(
         "finetune.early_stopping",

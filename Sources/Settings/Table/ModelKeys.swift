@@ -40,7 +40,7 @@ public struct ModelKeys: Sendable {
       pin: .text { $0.model(of: role)?.precision.rawValue },
       help: """
         With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A \
-        run keeps its first choice. See docs/generation.md.
+        run keeps its first choice. See docs/\(isStudent ? "training" : "generation").md.
         """)
 
     switch role {

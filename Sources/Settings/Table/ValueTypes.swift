@@ -142,7 +142,7 @@ extension ValueType<ChatTemplate> {
 extension ValueType<Precision> {
   static func precision(isTrained: Bool) -> Self {
     var type = oneOf(Precision.allCases.filter { $0.isTrainable || !isTrained }) { $0.rawValue }
-    if isTrained { type.allowed += "; 8-bit precisions cannot be fine-tuned" }
+    if isTrained { type.allowed += "; w8a8 needs a frozen language model, as with LoRA" }
     return type
   }
 }

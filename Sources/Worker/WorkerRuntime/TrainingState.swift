@@ -99,7 +99,7 @@ struct TrainingState {
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
     unreportedSince = .now
-    return cost.withPeak(plan.arguments.precision == .bf16 ? .bf16 : .f32, threads: threads)
+    return cost.withPeak(plan.arguments.precision, threads: threads)
   }
 
   /// With early stopping, epoch n has its own cycle, at 1/√n of the rate: any may be the last. The

@@ -45,7 +45,7 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
       outline.trainingMemory(
         arguments.trained, rows: max(rows, Trainer.standardRowsPerPass),
         gradientCheckpointing: arguments.gradientCheckpointing,
-        adapters: arguments.adapters, on: compute)
+        adapters: arguments.adapters, precision: settings.models.student.precision, on: compute)
     }
     training = Dictionary(
       uniqueKeysWithValues: workers.map { count in

@@ -269,6 +269,18 @@ struct ModelLibraryTests {
     #expect(try await workshop.library.model(workshop.model, for: .anything).parameters[0] != 1_234)
     #expect(await workshop.library.onDisk == [workshop.model, student].sorted())
   }
+
+  @Test(
+    "are quantized for training in w8a8 only if their language model is frozen",
+    .enabled(if: (try? Compute())?.canReadQuantized == true, "OpenBLAS computes only in f32"),
+    arguments: [(Trainable.projector, true), (.projectorAndLanguage, false)])
+  func quantizing(trained: Trainable, isQuantized: Bool) async throws {
+    let workshop = try Workshop()
+    defer { workshop.cluster.remove() }
+    let arguments = TrainingArguments(learningRate: 0, trained: trained, seed: 0, precision: .w8a8)
+    let model = try await workshop.library.student(workshop.model, arguments, on: Compute())
+    #expect((model.parameters.count < ParameterLayout(model.config).count) == isQuantized)
+  }
 }
 
 @Suite("A worker's models", .timeLimit(.minutes(5)))

@@ -48,10 +48,15 @@ extension Decoder {
     _ gradient: LayerGradient, rows: Int, accumulate: Bool = false
   ) {
     let own = gradient.tensors?[target]
-    linearBackward(
-      dx: dx, dWeight: own?.weight, dBias: own?.bias, dy: dy, x,
-      weight: weights.layers[index][target].weight, rows: rows, accumulateInput: accumulate,
-      on: compute)
+    let layer = weights.layers[index][target]
+    if let transposed = layer.transposed {
+      let shape = MatMulShape(m: rows, n: transposed.n, k: transposed.k, accumulate: accumulate)
+      matmul(into: dx, dy, transposed, shape, on: compute)
+    } else {
+      linearBackward(
+        dx: dx, dWeight: own?.weight, dBias: own?.bias, dy: dy, x, weight: layer.weight,
+        rows: rows, accumulateInput: accumulate, on: compute)
+    }
     guard rows > 0, let adapters, let adapter = adapters.layers[index][target] else { return }
     let dAdapter = gradient.adapters?[target]
     arena.scope {

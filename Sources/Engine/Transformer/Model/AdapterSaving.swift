@@ -30,7 +30,7 @@ extension Model {
     let rank = max(1, factors.values.map(\.rank).max() ?? 0)
     var tensors: [String: (shape: [Int], value: (Int) -> Float)] = [:]
     var targets: [String] = []
-    let linear = layout.parameters.filter(isAdaptable)
+    let linear = ParameterLayout(config).parameters.filter(\.isAdaptable)
     // PEFT needs at least one target, even if only the projector was trained.
     let adapted =
       factors.isEmpty ? Array(linear.prefix(1)) : linear.filter { factors[$0.name] != nil }
@@ -74,7 +74,7 @@ extension Model {
 
   /// - Returns: the factors of the linear layers that differ, and whether the projector does.
   private func differences(from base: ModelFiles) throws -> ([String: LowRankFactors], Bool) {
-    let stored = layout.parameters.filter { $0.part != .adapters }
+    let stored = ParameterLayout(config).parameters
     for parameter in stored { try base.tensors.require(parameter.name, shape: parameter.shape) }
     struct Found {
       var factors: [String: LowRankFactors] = [:]
@@ -94,7 +94,7 @@ extension Model {
           found.withLock { $0.hasNewProjector = true }
           return
         }
-        guard isAdaptable(parameter),
+        guard parameter.isAdaptable,
           let factors = LowRankFactors(
             of: new, minus: old, columns: parameter.shape[1], rankMax: Self.adapterRankMax)
         else {
@@ -114,11 +114,6 @@ extension Model {
     let result = found.withLock { $0 }
     if let failure = result.failure { throw failure }
     return (result.factors, result.hasNewProjector)
-  }
-
-  private func isAdaptable(_ parameter: ParameterLayout.Parameter) -> Bool {
-    parameter.part == .language
-      && AdaptedLayer.allCases.contains { parameter.name.hasSuffix(".\($0.path).weight") }
   }
 
   /// A name in a model's files as the loaded model has it in `transformers`, which PEFT uses.

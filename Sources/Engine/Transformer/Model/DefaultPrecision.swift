@@ -9,8 +9,8 @@ extension ModelOutline {
   /// The fastest precision that costs no measurable accuracy; docs/generation.md has the figures.
   ///
   /// - Parameters:
-  ///   - allows8Bit: false for a model that is fine-tuned, or whose scores are compared with
-  ///     published ones.
+  ///   - allows8Bit: false if the language model's weights are trained, or if the model's scores
+  ///     are compared with published ones.
   ///   - instructionSet: of the CPU that computes.
   /// - Precondition: this outline is for f32.
   public func defaultPrecision(allows8Bit: Bool, on instructionSet: InstructionSet) -> Precision {

@@ -11,7 +11,7 @@ extension Model {
   /// - Precondition: as for `save`.
   public func save(gguf path: String, mmproj: String, precision: TensorEncoding) throws(FormatError)
   {
-    precondition(isTrainable && adapters == nil, "only merged floats are saved")
+    precondition(isTrainable && adapters == nil && frozen.isEmpty, "only merged floats are saved")
     guard var tokenizer, vlm == nil || imageProcessor != nil else {
       throw FormatError(
         file: path, subject: "the model's tokenizer or image processor", problem: .missing,

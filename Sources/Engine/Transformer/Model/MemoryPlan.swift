@@ -309,7 +309,7 @@ extension ModelOutline {
 /// The memory that a `Trainer` needs, in bytes. Gradients and the optimizer's state come on top;
 /// they depend on the number of workers.
 public struct TrainingMemory: Hashable, Sendable {
-  /// All weights, in f32.
+  /// All weights: in f32, or as two copies in W8A8.
   public var weights: Int
   /// The part of `weights` that is trained.
   public var trainedWeights: Int
@@ -327,12 +327,16 @@ extension ModelOutline {
   ///   - rows: tokens and image features of one pass; without a decoder, the tower's tokens.
   ///   - gradientCheckpointing: as `Trainer.gradientCheckpointing`.
   ///   - adapters: the LoRA adapters to train.
+  ///   - precision: with `w8a8`, the layers of a frozen decoder are quantized.
   ///   - compute: where it is trained.
   public func trainingMemory(
     _ trained: Trainable, rows: Int, gradientCheckpointing: Bool = false,
-    adapters: LoRAConfig? = nil, on compute: Compute
+    adapters: LoRAConfig? = nil, precision: Precision = .f32, on compute: Compute
   ) -> TrainingMemory {
-    let layout = adapters.map { ParameterLayout(config, adapters: $0) } ?? layout
+    let isW8A8 = precision == .w8a8 && (adapters != nil || !trained.includesLanguage)
+    let frozen = isW8A8 ? layout.frozenMatrices(on: compute) : []
+    let frozenBytes = frozen.reduce(0) { $0 + FrozenMatrix.bytes(shape: $1.shape, on: compute) }
+    let layout = ParameterLayout(config, adapters: adapters, omitting: Set(frozen.map(\.name)))
     let range = layout.range(of: trained)
     let parts = GradientParts(layout, trained: range, layers: text.layerCount)
     let keeps = trained != .projector || vlm != nil
@@ -342,7 +346,7 @@ extension ModelOutline {
       decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
       + towerFloats(images: images, keepsLayers: trained.includesVision)
     return TrainingMemory(
-      weights: 4 * layout.count, trainedWeights: 4 * range.count,
+      weights: 4 * layout.count + frozenBytes, trainedWeights: 4 * range.count,
       gradientScratch: 4 * (parts.largestLayerCount + parts.othersCount),
       packed: packedBytes(layout, trained, on: compute),
       activations: 4 * (floats + packedRows(rows)))

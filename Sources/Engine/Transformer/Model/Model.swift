@@ -14,11 +14,13 @@ public struct Model: Sendable {
   /// LoRA adapters of the language model; nil for a model without them.
   public let adapters: LoRAConfig?
   public let layout: ParameterLayout
-  /// All parameters that are neither in `coded` nor in `embeddingRows`, in the order of `layout`.
+  /// All parameters that are not in `coded`, `frozen` or `embeddingRows`, in the order of `layout`.
   public let parameters: FloatBuffer
   /// Matrices in the kernels' format, by name: packed or quantized. A model that has any is
   /// inference-only; it cannot be trained, sliced or saved.
   private(set) var coded: [String: PackedMatrix] = [:]
+  /// The matrices of the decoder's layers, by name, if the model is loaded for training in W8A8.
+  private(set) var frozen: [String: FrozenMatrix] = [:]
   /// The embedding, if an inference-only model leaves it in its file.
   private(set) var embeddingRows: TensorRows?
   public internal(set) var tokenizer: Tokenizer?
@@ -46,11 +48,14 @@ extension Model {
       tokenizer: tokenizer, imageProcessor: imageProcessor)
   }
 
-  /// Whether all parameters are floats that can be read and changed.
+  /// Whether the model can be trained and saved, which an inference-only model cannot.
   public var isTrainable: Bool { coded.isEmpty }
 
   /// The memory that its weights take, without an embedding that stays in its file.
-  public var weightBytes: Int { coded.values.reduce(4 * parameters.count) { $0 + $1.bytes } }
+  public var weightBytes: Int {
+    let matrices = Array(coded.values) + frozen.values.flatMap { [$0.forward, $0.backward] }
+    return matrices.reduce(4 * parameters.count) { $0 + $1.bytes }
+  }
 
   /// The decoder's config; all its sizes are 0 if the model is only a vision encoder.
   public var text: DecoderConfig { config.text }
@@ -79,7 +84,7 @@ extension Model {
     return model
   }
 
-  /// The values of one tensor; nil when the model has none of that name.
+  /// The values of one tensor; nil when `parameters` has none of that name.
   public func tensor(_ name: String) -> FloatBuffer? { layout[name].map { parameters[$0.range] } }
 }
 
@@ -96,7 +101,7 @@ extension ModelConfig {
 
 extension Model {
   func decoderTensors() -> DecoderTensors<FloatBuffer> {
-    DecoderTensors(config.prefixes, text, layout.taker(of: parameters))
+    DecoderTensors(config.prefixes, text, layout.taker(of: parameters)).with(frozen)
   }
 
   func adapterTensors() -> DecoderAdapters<FloatBuffer>? {

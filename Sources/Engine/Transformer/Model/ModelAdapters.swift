@@ -29,9 +29,9 @@ extension Model {
     guard adapters != nil, let compute = try? Compute() else { return 0 }
     var kept = 0.0
     var all = 0.0
-    for parameter in layout.parameters
+    for parameter in ParameterLayout(config).parameters
     where tensor(parameter.name.dropLast("weight".count) + "lora_A.weight") != nil {
-      let old = parameters[parameter.range]
+      let old = original(parameter.name)
       let new = merged(parameter, on: compute)
       let rounded = FloatBuffer(new.array)
       roundToBF16(rounded, on: compute)
@@ -47,7 +47,7 @@ extension Model {
   /// A tensor W with its adapter, if it has one: `W + (alpha / rank)·B·A` in new memory, computed
   /// in f32.
   func merged(_ parameter: ParameterLayout.Parameter, on compute: Compute) -> FloatBuffer {
-    let weight = parameters[parameter.range]
+    let weight = original(parameter.name)
     let layer = parameter.name.dropLast("weight".count)
     guard let adapters, let a = tensor(layer + "lora_A.weight"),
       let b = tensor(layer + "lora_B.weight")
@@ -61,5 +61,13 @@ extension Model {
       m: parameter.shape[0], n: parameter.shape[1], k: adapters.rank, accumulate: true)
     matmul(into: sum, scaled, a, product, on: compute.with(matmul: .f32))
     return sum
+  }
+
+  /// The exact values of a tensor, without its adapter.
+  private func original(_ name: String) -> FloatBuffer {
+    guard let values = frozen[name]?.readOriginal() ?? tensor(name) else {
+      preconditionFailure("unknown tensor \(name)")
+    }
+    return values
   }
 }

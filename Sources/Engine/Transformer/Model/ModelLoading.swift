@@ -1,6 +1,6 @@
 public import ComdFormats
 import Foundation
-import ComdKernels
+public import ComdKernels
 public import ComdModelTypes
 
 extension Model {
@@ -27,16 +27,20 @@ extension Model {
   ///   - seed: for initializing the adapters.
   ///   - frozenTower: for inference, the vision tower gives the same outputs as in a model that is
   ///     loaded for it; its weights must not be trained.
+  ///   - w8a8Decoder: where the model will be trained, if the matrices of the decoder's layers are
+  ///     to be multiplied in W8A8, forward and backward. They then must not be trained, and take
+  ///     half the memory of f32. Saving reads their exact values from the model's files again.
   /// - Throws: as `load(_:for:)`.
   public static func load(
     _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil,
-    frozenTower: ModelPurpose = .anything
+    frozenTower: ModelPurpose = .anything, w8a8Decoder: Compute? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
-    let layout = ParameterLayout(files.config, adapters: adapters)
+    let frozen = try readFrozen(files, on: w8a8Decoder)
+    let layout = ParameterLayout(files.config, adapters: adapters, omitting: Set(frozen.keys))
     var model = Model(
-      config: files.config, adapters: adapters,
-      parameters: try readParameters(layout, files.tensors))
+      config: files.config, adapters: adapters, layout: layout,
+      parameters: try readParameters(layout, files.tensors), frozen: frozen)
     model.drawAdapters(seed: seed)
     let tower = layout.parameters.filter { $0.part == .vision }
     let coded = try readPacked(tower, files.config, files.tensors, frozenTower)
@@ -92,6 +96,21 @@ private func readParameters(
     source.release(parameter.name)
   }
   return parameters
+}
+
+/// Quantizes the matrices of the decoder's layers, one at a time; none without a `compute`.
+private func readFrozen(
+  _ files: ModelFiles, on compute: Compute?
+) throws(FormatError) -> [String: FrozenMatrix] {
+  guard let compute else { return [:] }
+  var frozen: [String: FrozenMatrix] = [:]
+  let memory = Arena()
+  for parameter in ParameterLayout(files.config).frozenMatrices(on: compute) {
+    let rows = try files.tensors.rows(
+      parameter.name, shape: (parameter.shape[0], parameter.shape[1]))
+    frozen[parameter.name] = FrozenMatrix(rows, in: memory, on: compute)
+  }
+  return frozen
 }
 
 /// Reads the matrices one at a time, in the kernels' format; none unless the model is loaded for

@@ -29,9 +29,8 @@ extension Model {
   private func saveWeights(to path: String, precision: TensorEncoding) throws {
     let compute = try Compute()
     let added = secondLayerOfLinearProjector()
-    let shapes = layout.parameters.filter { $0.part != .adapters }.map {
-      TensorShape(name: $0.name, shape: $0.shape)
-    }
+    let saved = ParameterLayout(config)
+    let shapes = saved.parameters.map { TensorShape(name: $0.name, shape: $0.shape) }
     var source = FloatBuffer(zeros: 0)
     // The heads weigh features far from 0, so rounding errors would not cancel.
     let heads = Set(layout.parameters.filter { $0.part == .heads }.map(\.name))
@@ -39,7 +38,7 @@ extension Model {
       name, range, target in
       if range.lowerBound == 0 {
         guard
-          let next = layout[name].map({ merged($0, on: compute) })
+          let next = saved[name].map({ merged($0, on: compute) })
             ?? added.first(where: { $0.0.name == name })?.1
         else { preconditionFailure("unknown tensor \(name)") }
         source = next

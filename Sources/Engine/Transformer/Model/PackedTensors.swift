@@ -15,7 +15,7 @@ extension LinearTensors<FloatBuffer> {
 
   fileprivate mutating func pack(_ packing: Packing) {
     packed =
-      packing.coded[name]
+      packed ?? packing.coded[name]
       ?? packLinear(weight, outputs: outputs, in: packing.memory, on: packing.compute)
   }
 }
@@ -30,17 +30,29 @@ struct Packing {
 
 extension DecoderTensors<FloatBuffer> {
   func packed(_ packing: Packing) -> Self {
+    var tensors = updatingLayers { $0.pack(packing) }
+    tensors.head.pack(packing)
+    return tensors
+  }
+
+  func with(_ frozen: [String: FrozenMatrix]) -> Self {
+    updatingLayers { linear in
+      linear.packed = frozen[linear.name]?.forward
+      linear.transposed = frozen[linear.name]?.backward
+    }
+  }
+
+  private func updatingLayers(_ update: (inout LinearTensors<FloatBuffer>) -> Void) -> Self {
     var tensors = self
     for index in layers.indices {
-      tensors.layers[index].query.pack(packing)
-      tensors.layers[index].key.pack(packing)
-      tensors.layers[index].value.pack(packing)
-      tensors.layers[index].output.pack(packing)
-      tensors.layers[index].gate.pack(packing)
-      tensors.layers[index].up.pack(packing)
-      tensors.layers[index].down.pack(packing)
+      update(&tensors.layers[index].query)
+      update(&tensors.layers[index].key)
+      update(&tensors.layers[index].value)
+      update(&tensors.layers[index].output)
+      update(&tensors.layers[index].gate)
+      update(&tensors.layers[index].up)
+      update(&tensors.layers[index].down)
     }
-    tensors.head.pack(packing)
     return tensors
   }
 }
@@ -106,6 +118,11 @@ extension ParameterLayout.Parameter {
     shape.count >= 2 && [".weight", ".in_proj_weight"].contains(where: name.hasSuffix)
       && !isPositionTable && !isLookedUp(config)
       && part != .heads
+  }
+
+  /// Whether this is the weight of a linear layer in a decoder's block, which LoRA can adapt.
+  var isAdaptable: Bool {
+    part == .language && AdaptedLayer.allCases.contains { name.hasSuffix(".\($0.path).weight") }
   }
 
   /// Whether this is an untied embedding. An inference-only model leaves it in its file and reads

@@ -18,6 +18,8 @@ struct LinearTensors<Tensor> {
   let outputs: Int
   /// The weight packed for fast matmuls, if it is frozen.
   var packed: PackedMatrix?
+  /// The transposed weight for the gradient of the input, if `weight` is a `FrozenMatrix`.
+  var transposed: PackedMatrix?
 }
 
 /// A LayerNorm. Both: (hiddenSize).

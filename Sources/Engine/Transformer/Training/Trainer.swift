@@ -40,6 +40,9 @@ public final class Trainer {
     rowsPerPass: Int = Trainer.standardRowsPerPass, gradientCheckpointing: Bool = false
   ) {
     precondition(rowsPerPass > 0, "a pass has at least one row, not \(rowsPerPass)")
+    precondition(
+      model.frozen.isEmpty || !model.layout.isTrained(.language, under: trained),
+      "weights in W8A8 cannot be trained")
     let compute = compute.with(matmul: model.matmulFormat)
     self.model = model
     self.trained = trained
