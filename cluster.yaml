@@ -126,9 +126,15 @@ method:
   # student, and no request limit. `small-teacher` has prompts for a teacher of under a billion
   # parameters. One of: standard, paper, small-teacher.
   preset: paper
+  # How many questions about one image the teacher writes and answers in one reply. Your own
+  # questions about one image are answered together, too. With 1, each answer has a request to
+  # itself. Default: 15; 1 with the preset small-teacher, with filters.confidence, or with your
+  # own prompts for the augmentor but no pair_list.txt; 1 with the preset paper.
+  # answers_per_request:
   # The request limit of the whole run, including previews, retries and reruns, or `none`. With
   # 0, a task uses only the answers of --results-from. Default: 1000 with task.prompt, otherwise
-  # 2000; none for `comd label`; none with the preset paper.
+  # 900, or 2000 if method.answers_per_request is 1; none for `comd label`; none with the preset
+  # paper.
   # max_teacher_requests:
   # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
   # the competitive loop, in which the student's failures decide what is asked next. Default: 1;
@@ -174,9 +180,9 @@ method:
   # duplicates: content-words
 
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, augmentor_list.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In
-# the first five, {image} marks the image's position. Put static text first: it is served from
-# the prefix cache.
+# augmentor.txt, augmentor_list.txt, pair_list.txt, answer_list.txt, bootstrap.txt,
+# system.txt, captions.txt, tasks.txt. In the first seven, {image} marks the image's position.
+# Put static text first: it is served from the prefix cache.
 # prompts:
 
 # Benchmarks that are evaluated after projector pretraining and after every iteration, as in
@@ -269,8 +275,9 @@ finetune:
   # The weights that are trained. One of: projector, projector-and-language, all,
   # vision-and-projector.
   # trainable: projector-and-language
-  # The number of samples in a step, over all workers. Default: 8 for a task; otherwise 4 under
-  # a limit below 10000 requests, or else 16; 16 with the preset paper.
+  # The number of samples in a step, over all workers. Default: 8 for a task; otherwise 16, but
+  # under a limit below 10000 requests 2 with lists of answers, and 4 without; 16 with the
+  # preset paper.
   # batch_size:
   # The peak learning rate. Default: with LoRA, 1e-3 for a task and 5e-4 for instructions;
   # without LoRA, 5e-5 and 2e-5. A task's student that is too small for LoRA keeps 1e-3; 2e-05
@@ -280,7 +287,8 @@ finetune:
   # 0.05 for a task or with LoRA, otherwise 0.03; 0.03 with the preset paper.
   # warmup_ratio:
   # The number of passes over the training data. Default: 2 for one iteration on instructions
-  # under a limit below 10000 requests, otherwise 1; 1 with the preset paper.
+  # without lists of answers, under a limit below 10000 requests; otherwise 1; 1 with the preset
+  # paper.
   # num_train_epochs:
   # Raises the number of epochs, up to 5, until training has this many steps. Default: unless
   # the epochs are given, 150 for a task, and otherwise 15 under a limit below 10000 requests; 0

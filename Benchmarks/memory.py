@@ -48,7 +48,12 @@ def measured(comd, model, finetune, workers, folder):
                 },
                 "data": {"instructions": "questions.json", "images": "."},
                 "prompts": ".",
-                "method": {"iterations": 1, "scores": "agreement", "max_teacher_requests": "none"},
+                "method": {
+                    "iterations": 1,
+                    "scores": "agreement",
+                    "max_teacher_requests": "none",
+                    "answers_per_request": 1,
+                },
                 "max_new_tokens": {"answer": 2, "instruction": 2},
                 "finetune": {"num_train_epochs": 2, "lora": False} | finetune,
             }
@@ -147,7 +152,12 @@ def measured_vlm(comd, model, image, finetune, folder):
                 "data": {"instructions": "questions.json", "images": str(image.parent)},
                 "prompts": ".",
                 "verify": 0,
-                "method": {"iterations": 1, "scores": "agreement", "max_teacher_requests": "none"},
+                "method": {
+                    "iterations": 1,
+                    "scores": "agreement",
+                    "max_teacher_requests": "none",
+                    "answers_per_request": 1,
+                },
                 "max_new_tokens": {"answer": 4, "instruction": 2},
                 "finetune": {"num_train_epochs": 1000, "lora": False} | finetune,
             }

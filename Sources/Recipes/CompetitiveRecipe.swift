@@ -17,20 +17,23 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
   // Eq. 4: the tuning pool D_T and the cache pool D_C both start as the user's instructions. If
   // there are only images, the teacher first writes instructions about them (not in the paper).
   let data = try await readInstructions(run, inputs)
-  let teacher = InstructionTeacher(run, inputs)
+  let teacher = InstructionTeacher(run, inputs, data: data)
   let judge = Judge(run, inputs, teacher: teacher, data: data)
   let augmentor = Augmentor(run, inputs, data: data)
   let trainer = VLMTrainer(run, inputs)
 
   // Not in the paper: a few example instructions are enough, because the augmentor adds more.
-  var pools = try await augmentor.completeFirstInstructions(data.importedPools)
+  try await augmentor.completeFirstInstructions()
   let evaluator = Evaluator(run, inputs, validation: try await data.validationSet(run))
   let verdictJudge = VerdictJudge(run, inputs, data: data)
 
   // Section 3.2: pretraining on filtered captions aligns the projector.
   var student = try await trainer.pretrainProjector(of: inputs.models.student)
   try await evaluator.evaluate(student, after: 0)
-  try await verdictJudge.reserveRequests(before: pools)
+  try await verdictJudge.reserveRequests()
+
+  // Not in the paper: the teacher writes about 15 instructions with their answers in one reply.
+  var pools = try await augmentor.addAnsweredInstructions()
 
   var completion = Completion.allIterations
   for iteration in stride(from: 1, through: method.iterations, by: 1) {

@@ -19,6 +19,13 @@ extension RunSettings {
     return isFile(prompts + "/" + PromptRole.augmentor.fileName)
       && !isFile(prompts + "/" + PromptRole.augmentorList.fileName)
   }
+
+  /// Whether the user has a prompt for new instructions, but none that also asks for their answers.
+  var hasAugmentorPromptWithoutAnswers: Bool {
+    guard let prompts else { return false }
+    func has(_ role: PromptRole) -> Bool { isFile(prompts + "/" + role.fileName) }
+    return (has(.augmentor) || has(.augmentorList)) && !has(.pairList)
+  }
 }
 
 /// The maximum size of a prompt file.

@@ -48,8 +48,7 @@ package struct RemovedName: Sendable {
           + "set method.preset to paper"),
       keys(
         "method.instructions_per_request",
-        advice: "the augmentor writes four. It writes one if method.preset is paper or "
-          + "small-teacher, or if you have your own augmentor.txt"),
+        advice: "set method.answers_per_request, or leave it to method.preset"),
       keys(
         "method.judged_answers",
         advice: "set method.scores or models.judge, and the judge reads short answers too"),

@@ -134,10 +134,11 @@ struct RunOptionsTests {
   }
 
   @Test(
-    "give a small run two epochs if it has only one iteration, as by default",
+    "give a small run of single answers two epochs if it has only one iteration",
     arguments: [(Int?.none, 2_000, 2), (1, 2_000, 2), (3, 2_000, 1), (1, 10_000, 1)])
   func epochs(iterations: Int?, requests: Int, expected: Int) throws {
     var options = options
+    options.answersPerRequest = 1
     options.iterations = iterations
     options.maxTeacherRequests = requests
     #expect(try resolve(options).settings.finetune.epochs == expected)

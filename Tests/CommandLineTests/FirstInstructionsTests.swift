@@ -140,7 +140,8 @@ final class FirstInstructionsTests: Sendable {
       (try trial.start(
         "data", "check", "--config", config, "--dir", folder)).end()
     #expect(check.status == 0 && check.output.contains("will generate 16 instructions"))
-    #expect(check.output.contains(/teacher .* 32\s/), "\(check.output)")
+    // It writes 16 instructions, answers them in 8 lists, and checks those answers.
+    #expect(check.output.contains(/teacher .* 40\s/), "\(check.output)")
   }
 
   @Test("are in the config that a run generates from flags, with the key file's absolute path")

@@ -56,7 +56,8 @@ final class InstructionRunTests {
   func previewWithInstructions() async throws {
     let options = try writeInstructions()
     let preview = try await run(options + ["--preview"]).output
-    #expect(preview.ranges(of: "a red line").count == 24 && server.questions.count == 24)
+    #expect(preview.ranges(of: "a red line").count == 25 && server.questions.count == 25)
+    #expect(preview.contains("the reply is no list of questions and answers: a red line"))
     #expect(preview.contains("What is <b>?") && preview.contains("memory per worker"))
     #expect(preview.contains(/up to \d+ requests, which take about/))
     let page = try trial.text("run/preview.html")
@@ -109,12 +110,12 @@ final class InstructionRunTests {
     #expect(server.firstRequests.count == 12)
   }
 
-  @Test("spends at most a third of its limit on first instructions that it writes one by one")
+  @Test("spends at most a fifth of its limit on first instructions that it writes one by one")
   func firstInstructions() async throws {
     try writeImages(100)
     try await run(["--max-teacher-requests", "180", "--resolution", "16"])
     // Their answers take as many requests again.
-    #expect((20...30).contains(server.firstRequests.count))
+    #expect((12...18).contains(server.firstRequests.count))
   }
 
   @Test(

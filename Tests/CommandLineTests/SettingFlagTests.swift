@@ -108,7 +108,7 @@ struct SettingFlagTests {
     let flags = ["--teacher", model, "--images", folder.path] + student + task
     let settings = try RunCommand.settings(flags)
     #expect(try RunCommand.settings(flags + ["--config", folder.write("a.yaml", "")]) == settings)
-    #expect(settings.method.maxTeacherRequests == (task.isEmpty ? 2_000 : 1_000))
+    #expect(settings.method.maxTeacherRequests == (task.isEmpty ? 900 : 1_000))
 
     // So does a file that has nothing but these values.
     var keys = ["models.teacher": model, "data.images": folder.path]

@@ -18,6 +18,8 @@ enum Scenario: CaseIterable, Sendable {
   /// Under a limit, the augmentor writes lists, and completes the first pool and validation set.
   /// The verdict needs the judge.
   case lists
+  /// The teacher writes instructions with their answers, and answers the user's together.
+  case answerLists
   /// More instructions than the teacher may answer.
   case candidates
   case taskWithVLM
@@ -41,6 +43,10 @@ enum Scenario: CaseIterable, Sendable {
       try TinyInputs(
         instructions: 8, unusedImages: 32,
         method: "iterations: 2, max_teacher_requests: 240, scores: expected")
+    case .answerLists:
+      try TinyInputs(
+        instructions: 12, perImage: 3, unusedImages: 20,
+        method: "iterations: 2, max_teacher_requests: 100, answers_per_request: 6")
     case .candidates:
       try TinyInputs(
         instructions: 60, data: "validation_size: 0,",
@@ -69,6 +75,7 @@ enum Scenario: CaseIterable, Sendable {
     case .paper: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
     case .lists: ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
+    case .answerLists: ["evaluating", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
@@ -158,7 +165,8 @@ struct ResumptionTests {
     #expect(reference.events.repeated == [])
     let isCertified = reference.outcome.labels?.certificates.map { $0.isMet && $0.drawn > 0 }
     #expect(isCertified == (scenario == .labeling ? [true] : nil))
-    #expect(reference.events.phases.contains(.augmenting(0)) == (scenario == .lists))
+    #expect(
+      reference.events.phases.contains(.augmenting(0)) == [.lists, .answerLists].contains(scenario))
     for (seed, window) in [(2, 3), (3, 4_096)] as [(UInt64, Int)] {
       let run = try reference.anotherRun(seed: seed)
       run.workers.window = window

@@ -18,13 +18,26 @@ struct DefaultsTests {
     .resolve(inputs: .unchecked, environment: environment, keeping: kept)
   }
 
-  @Test("are one iteration with LoRA, small batches and 2,000 requests")
+  @Test(
+    "are those of single answers wherever lists are not used",
+    arguments: [
+      "method: { answers_per_request: 1 }", "method: { preset: small-teacher }",
+      "filters: { confidence: 0.5 }",
+    ])
+  func singleAnswers(keys: String) throws {
+    let settings = try resolve(keys).settings
+    #expect(settings.method.answersPerRequest == 1 && settings.method.maxTeacherRequests == 2_000)
+    #expect(settings.finetune.batch == 4 && settings.finetune.epochs == 2)
+  }
+
+  @Test("are one iteration with LoRA, small batches and 900 requests")
   func instructions() throws {
     let settings = try resolve().settings
-    #expect(settings.method.iterations == 1 && settings.method.maxTeacherRequests == 2_000)
+    #expect(settings.method.iterations == 1 && settings.method.maxTeacherRequests == 900)
+    #expect(settings.method.answersPerRequest == 15)
     #expect(settings.method.judgeAttempts == 1 && settings.minSteps.finetune == 15)
     var finetune = TrainingArguments(
-      batch: 4, learningRate: 5e-4, warmupRatio: 0.05, epochs: 2, trained: .projectorAndLanguage,
+      batch: 2, learningRate: 5e-4, warmupRatio: 0.05, epochs: 1, trained: .projectorAndLanguage,
       virtualRanks: 2, seed: 1)
     finetune.adapters = LoRAConfig()
     #expect(settings.finetune == finetune)

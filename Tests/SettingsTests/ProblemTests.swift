@@ -12,7 +12,8 @@ struct ProblemTests {
     #expect(found.map(\.line) == [10])
     #expect(found.map(\.key) == ["method.threshhold"])
     let known = [
-      "preset", "max_teacher_requests", "iterations", "selection", "candidates_per_answer", "seed",
+      "preset", "answers_per_request", "max_teacher_requests", "iterations", "selection",
+      "candidates_per_answer", "seed",
       "temperature", "turns", "answers", "scores", "threshold", "check_judge", "judge_attempts",
       "min_new_instructions", "duplicates",
     ]

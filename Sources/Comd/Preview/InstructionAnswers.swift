@@ -13,15 +13,26 @@ extension Run {
         "the run in \(folder) has started: see `comd report \(folder)`, or use another --dir")
     }
     let asked = try await sample.examples(settings, reporter)
-    let rows = asked.value.map { example in
-      PreviewFindings.Answer(
-        image: example.images.first?.name ?? "", instruction: example.instruction?.transcript,
-        answer: example.answer, problem: example.problem)
+    let rows = asked.value.map(PreviewFindings.Answer.init)
+    // A list would raise the mean length of a single request.
+    let tokens = try TokensPerRequest(in: sample.budget.ledger, sample: rows)
+    var listed: [InstructionSample.Example] = []
+    if sample.hasList {
+      listed = try await sample.budget.withTeacher(of: settings, reporter) { teacher in
+        try await sample.listedExamples(from: teacher)
+      }
+    }
+    let listedRows = listed.map(PreviewFindings.Answer.init)
+    var text = text(of: rows)
+    var html = html(of: rows, asked.value)
+    if !listed.isEmpty {
+      let title = "The teacher's first list of new instructions and answers"
+      text += "\n\n\(title):\n" + self.text(of: listedRows)
+      html += "<h2>\(escaped(title))</h2>" + self.html(of: listedRows, listed)
     }
     return SampleAnswers(
-      rows: rows, timing: asked.timing,
-      tokens: try TokensPerRequest(in: sample.budget.ledger, sample: rows), text: text(of: rows),
-      heading: "\(rows.count) random instructions", html: html(of: rows, asked.value))
+      rows: rows + listedRows, timing: asked.timing, tokens: tokens, text: text,
+      heading: "\(rows.count) random instructions", html: html)
   }
 
   private func text(of rows: [PreviewFindings.Answer]) -> String {
@@ -48,6 +59,14 @@ extension Run {
         [("instruction", row.instruction), ("answer", row.answer), ("problem", row.problem)])
     }
     return "<section class=\"cards\">\(cards.joined(separator: "\n"))</section>"
+  }
+}
+
+extension PreviewFindings.Answer {
+  fileprivate init(_ example: InstructionSample.Example) {
+    self.init(
+      image: example.images.first?.name ?? "", instruction: example.instruction?.transcript,
+      answer: example.answer, problem: example.problem)
   }
 }
 

@@ -94,6 +94,9 @@ package struct PreviewFindings: Encodable, Sendable {
       }
       return Server(role, settings, requests: plan.requests[role] ?? 0, sample?.tokens ?? bound)
     }
+    if let lists = plan.lists, !servers.isEmpty {
+      servers[0].add(promptTokens: lists.promptTokens, replyTokens: lists.replyTokens, settings)
+    }
     let tokens = servers.flatMap { [$0.promptTokens, $0.replyTokens] }.compactMap(\.self)
     let costs = servers.compactMap(\.cost)
     teacherTokens = tokens.isEmpty ? nil : tokens.reduce(0, +)
@@ -101,6 +104,7 @@ package struct PreviewFindings: Encodable, Sendable {
 
     summary = sample?.remarks ?? []
     summary.append(requestsSentence(plan.requestsLead, isMeasured: sample?.tokens != nil))
+    if let lists = plan.lists { summary.append(lists.sentence) }
     if let remark = plan.remark {
       summary.append(remark)
     } else if let teacherCost, let budget = settings.budget, teacherCost > budget {
@@ -147,6 +151,17 @@ extension PreviewFindings.Server {
     promptTokens = prompts
     replyTokens = replies
     cost = endpoint.price?.cost(promptTokens: prompts, replyTokens: replies)
+  }
+
+  /// Adds what the teacher's lists take beyond single requests.
+  fileprivate mutating func add(promptTokens: Int, replyTokens: Int, _ settings: RunSettings) {
+    guard role == ModelRole.teacher.rawValue, let prompts = self.promptTokens,
+      let replies = self.replyTokens
+    else { return }
+    self.promptTokens = prompts + promptTokens
+    self.replyTokens = replies + replyTokens
+    cost = settings.endpoints[.teacher]?.price?.cost(
+      promptTokens: prompts + promptTokens, replyTokens: replies + replyTokens)
   }
 }
 

@@ -1,3 +1,4 @@
+import ComdDistillation
 import ComdDomain
 import ComdEvaluation
 import ComdTasks
@@ -159,6 +160,31 @@ extension InstructionVerdict {
       sentences.append(
         "The judge compared \(judgedAnswers) of the student's answers with the teacher's"
           + "\(sample ?? "").")
+    }
+    return sentences + listRemarks
+  }
+
+  private var listRemarks: [String] {
+    guard let lists else { return [] }
+    guard lists.hasPairs else {
+      return ["The teacher wrote no lists of answers, so each answer took a request."]
+    }
+    var sentences: [String] = []
+    if lists.compared > 0 {
+      let consequence =
+        lists.contradictsItself
+        ? " That limits the agreement: try `--set method.answers_per_request=1`." : ""
+      sentences.append(
+        "Of \(lists.compared) answers in the teacher's lists, \(lists.contradicted) differ from "
+          + "its answer to the same question alone." + consequence)
+    }
+    if let lopsidedSkills {
+      let shares = lopsidedSkills.map {
+        "\(($0.skill ?? "all").printableLine) (\($0.yes) of \($0.questions))"
+      }
+      sentences.append(
+        "The teacher's yes-or-no questions mostly have the answer yes for: "
+          + "\(shares.joined(separator: ", ")). The student may say yes too often.")
     }
     return sentences
   }

@@ -51,7 +51,7 @@ extension RunSettings {
     let photo = SampleShape.typical
     let student = try outlineForForecast(self)
     let cost = student.cost(of: photo.size)
-    let sampleTokens = cost.imageTokens + Method.turnsMax * photo.textTokens
+    let sampleTokens = cost.imageTokens + method.turnsMax * photo.textTokens
     let memory = try WorkerMemory(self, rows: sampleTokens, workers: [1, 2])
     let inference = memory.student.least + (memory.teacher?.least ?? 0)
     let bytes = (memory.training.values.max() ?? 0) + inference

@@ -3,7 +3,7 @@ import ComdDomain
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is never modified.
-let schemaVersion = 25
+let schemaVersion = 26
 
 /// The format version of comd 3.0. A new run can import the results of such a run, because the
 /// tables `results`, `facts`, `workers` and `training_images` have kept the columns that it reads.
@@ -96,6 +96,8 @@ private let recordTables = """
   -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
   CREATE TABLE instruction_details (
     instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT);
+  -- The teacher's answers that have come in a list, and so have no job of their own.
+  CREATE TABLE listed_answers (instruction INTEGER PRIMARY KEY, text TEXT NOT NULL);
   CREATE TABLE training_images (
     number INTEGER PRIMARY KEY, iteration INTEGER NOT NULL, name TEXT NOT NULL,
     digest BLOB NOT NULL, label TEXT);

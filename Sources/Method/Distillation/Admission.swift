@@ -10,6 +10,8 @@ public struct Proposal: Hashable, Sendable {
   public var reply: String?
   /// The reply was truncated at the token limit.
   public var isTruncated: Bool
+  /// The answer that has come with the instruction, if any.
+  public var answer: String?
   public init(
     from: InstructionID, images: [Digest]? = nil, reply: String?, isTruncated: Bool = false
   ) {

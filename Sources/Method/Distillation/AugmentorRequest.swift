@@ -8,6 +8,8 @@ public struct AugmentorRequest: Hashable, Sendable {
   public var images: [Digest]
   /// Never empty. Several sources are sent, and answered, as a numbered list.
   public var sources: [Instruction]
+  /// Whether the reply also answers the new instructions: see `Method.writesAnswers`.
+  public var includesAnswers = false
 
   /// The request for one instruction about the images of its source, as in the paper.
   public init(like source: Instruction) {
@@ -25,6 +27,14 @@ public struct AugmentorRequest: Hashable, Sendable {
     }
     let text = withoutReasoning(reply.text) ?? ""
     let isTruncated = reply.stop.isTruncated
+    if includesAnswers {
+      let written = pairs(inList: text, like: sources.map(\.text), isTruncated: isTruncated)
+      return zip(sources, written).map { source, pair in
+        var proposal = Proposal(from: source.id, images: images, reply: pair.question)
+        proposal.answer = pair.answer
+        return proposal
+      }
+    }
     let (texts, complete) =
       sources.count == 1
       ? ([text], isTruncated ? 0 : 1)
@@ -38,6 +48,26 @@ public struct AugmentorRequest: Hashable, Sendable {
 }
 
 extension Method {
+  /// An iteration's requests for new instructions: see `instructionsToAugment` for their sources.
+  ///
+  /// - Parameter limit: the most requests for writing and answering them.
+  public func augmentorRequests(
+    from pools: Pools, assessments: [InstructionID: Assessment], fresh: [Digest], limit: Int?,
+    iteration: Int, isUsable: (InstructionID) -> Bool
+  ) -> [AugmentorRequest] {
+    var count = limit.map(newInstructions)
+    if writesAnswers {
+      // A high limit would allow far more sources than there are images for.
+      let images = Set(pools.cache.lazy.flatMap(\.images)).union(fresh).count
+      count = count.map { min($0, newInstructionsMax(pool: pools.cache.count, images: images)) }
+    }
+    let sources = instructionsToAugment(
+      count, in: iteration, pools: pools, assessments: assessments, isUsable: isUsable)
+    return augmentorRequests(
+      from: sources.compactMap { pools[$0] }, fresh: fresh, pools: pools, limit: limit,
+      iteration: iteration)
+  }
+
   /// Turns sources into requests, and chooses the image that each one is about.
   ///
   /// - Parameters:
@@ -49,18 +79,19 @@ extension Method {
   ) -> [AugmentorRequest] {
     let seed = Seeds(run: self.seed).freshImages(iteration: iteration)
     let spendsLimitOnNewImages = limit != nil && minNewInstructions == nil && !fresh.isEmpty
-    guard instructionsPerRequest > 1 || spendsLimitOnNewImages else {
+    guard instructionsPerRequest > 1 || writesAnswers || spendsLimitOnNewImages else {
       return singleRequests(from: sources, fresh: fresh, pools: pools, limit: limit, seed: seed)
     }
     let images = imagesByUse(fresh: fresh, in: pools, seed: seed)
     let sourcesMax = newInstructionsMax(pool: pools.cache.count, images: images.count)
-    return listRequests(from: sources.prefix(sourcesMax), about: images, limit: limit)
+    return listRequests(
+      from: sources.prefix(sourcesMax), about: images, limit: limit, withAnswers: writesAnswers)
   }
 
   /// The most instructions that one phase adds to a pool of this size: one list about each image,
   /// or as many as the pool has. A small folder would otherwise get as many as the limit allows.
   public func newInstructionsMax(pool: Int, images: Int) -> Int {
-    max(pool, images * instructionsPerRequest)
+    max(pool, images * (writesAnswers ? answersPerRequest : instructionsPerRequest))
   }
 
   /// The requests for instructions about these images, like random ones of `examples`.
@@ -72,7 +103,8 @@ extension Method {
     var random = SeededRandom(seed: seed, "validation sources")
     let count = images.count * instructionsPerRequest
     let sources = random.dealing(count, from: examples.filter { $0.images.count == 1 })
-    return listRequests(from: sources[...], about: images, limit: images.count + count)
+    return listRequests(
+      from: sources[...], about: images, limit: images.count + count, withAnswers: false)
   }
 
   /// Each source is used once.
@@ -91,32 +123,54 @@ extension Method {
   }
 
   /// The requests take the images in turn. A source with several images or none keeps its own.
+  ///
+  /// - Parameter withAnswers: whether the sources that suit it get lists with answers. The others
+  ///   have lists of their own, and each takes a further request for its answer.
   private func listRequests(
-    from sources: ArraySlice<Instruction>, about images: [Digest], limit: Int?
+    from sources: ArraySlice<Instruction>, about images: [Digest], limit: Int?, withAnswers: Bool
   ) -> [AugmentorRequest] {
     var requests: [AugmentorRequest] = []
-    var lastList: Int?
+    // The last list with answers, and the last one without.
+    var openLists: [Bool: Int] = [:]
     var imagesTaken = 0
     var remaining = limit ?? .max
     for source in sources {
-      if source.fitsInList, remaining >= 1, let list = lastList,
-        requests[list].sources.count < instructionsPerRequest
+      let includesAnswer = withAnswers && source.suitsAnswerList
+      let capacity = includesAnswer ? answersPerRequest : instructionsPerRequest
+      let answerRequests = includesAnswer ? 0 : 1
+      if source.fitsInList, remaining >= answerRequests, let list = openLists[includesAnswer],
+        requests[list].sources.count < capacity
       {
         requests[list].sources.append(source)
-        remaining -= 1
-      } else if remaining >= 2 {
+        remaining -= answerRequests
+      } else if remaining >= 1 + answerRequests {
         var request = AugmentorRequest(like: source)
         request.index = requests.count
+        request.includesAnswers = includesAnswer
         if source.images.count == 1, !images.isEmpty {
           request.images = [images[imagesTaken % images.count]]
           imagesTaken += 1
         }
-        if source.fitsInList { lastList = request.index }
+        if source.fitsInList { openLists[includesAnswer] = request.index }
         requests.append(request)
-        remaining -= 2
+        remaining -= 1 + answerRequests
       }
     }
     return requests
+  }
+}
+
+extension [AugmentorRequest] {
+  /// The first requests that a limit covers, together with the answers that they leave open.
+  ///
+  /// - Parameter unansweredFraction: see `ListTrial`.
+  public func within(_ limit: Int?, unansweredFraction: Double) -> [AugmentorRequest] {
+    guard var remaining = limit.map(Double.init) else { return self }
+    return prefix { request in
+      let open = request.includesAnswers ? unansweredFraction : 1
+      remaining -= 1 + open * Double(request.sources.count)
+      return remaining >= 0
+    }
   }
 }
 

@@ -71,6 +71,29 @@ private func standardPrompt(_ role: PromptRole) -> String {
     sentence about the format of the answer. Reply with a numbered list in the same order, with \
     one line for each, and without answers. Write N/A where the image does not suit an example.
     """
+  case .pairList:
+    """
+    These examples may be about other images:
+
+    {questions}
+
+    For each example, write one question about this image that tests the same skill and is as \
+    difficult, and answer it. Each must be answerable from the image, and differ in content from \
+    the others. Of the yes-or-no questions, about half must have the answer no. Keep the example's \
+    language. Follow any sentence about the format of the answer, but do not repeat it. Reply with \
+    a numbered list in the same order, with one line for each: the question, then "Answer:" and \
+    the answer. If an answer needs more than one sentence, put \(longAnswerMark) in its place. \
+    Write N/A where the image does not suit an example.
+    """
+  case .answerList:
+    """
+    {questions}
+
+    Write the answer to each of these questions about the image, as you would if it were asked \
+    alone. Reply with a numbered list in the same order, with one line for each answer, and \
+    without the questions. If an answer needs more than one sentence, put \(longAnswerMark) in its \
+    place.
+    """
   case .bootstrap:
     """
     Write one question or instruction that a user might have about this image: {task}. It must be \
@@ -120,6 +143,7 @@ private func smallTeacherPrompt(_ role: PromptRole) -> String {
     complex: a question about what is happening, which needs reasoning but can be answered by \
     looking closely
     """
-  case .system, .judge, .preference, .augmentorList, .captions: standardPrompt(role)
+  case .system, .judge, .preference, .augmentorList, .pairList, .answerList, .captions:
+    standardPrompt(role)
   }
 }

@@ -47,7 +47,7 @@ func structuredItems(in reply: String) -> [String]? {
 
 /// The first bracket that opens a line, a code block or the text after a colon, and is followed by
 /// a string or an object. So "[1]" and "[Counting]" begin no document.
-private func documentStart(in reply: String) -> String.Index? {
+func documentStart(in reply: String) -> String.Index? {
   reply.indices.first { index in
     guard "{[".contains(reply[index]) else { return false }
     let lead = reply[..<index].reversed().drop { $0 == " " }
@@ -110,7 +110,7 @@ private func listItems(in text: String, like sources: [String]) -> [Int: [String
 }
 
 /// Splits a line such as `2. text`, `(2) text`, `### Question 2` or `| 2 | text |`.
-private func numbered(_ line: String) -> (number: Int, rest: String)? {
+func numbered(_ line: String) -> (number: Int, rest: String)? {
   let start = line.replacing("**", with: "").drop { "#-•| (".contains($0) }
   let label = start.prefix { $0.isLetter || $0 == " " }
   let labelWords = words(of: String(label))
@@ -137,7 +137,7 @@ private func lines(ofItem text: String) -> [String] {
 
 /// A line without its number or bullet. The cells of a table, and both sides of an arrow, are
 /// separate parts.
-private func parts(ofLine line: String) -> [String] {
+func parts(ofLine line: String) -> [String] {
   let bullet = line.prefix { "-•*+>#".contains($0) }
   let hasBullet = line.dropFirst(bullet.count).first == " "
   let text = numbered(line)?.rest ?? String(line.dropFirst(hasBullet ? bullet.count : 0))
@@ -148,7 +148,7 @@ private func parts(ofLine line: String) -> [String] {
 // MARK: - Instructions
 
 /// The line that is most likely the new instruction, with the format instructions after it.
-private func bestInstruction(among lines: [String], like source: String, examples: [String])
+func bestInstruction(among lines: [String], like source: String, examples: [String])
   -> String?
 {
   let candidates = lines.indices.compactMap { index in
@@ -218,8 +218,7 @@ private func splitLabel(_ text: String, like source: String) -> (label: [String]
 /// Drops what follows a question, unless it is a further question or says how to answer.
 private func withoutAnswer(_ text: String, like source: String) -> String {
   var kept = text[...]
-  for label in ["Answer:", "Antwort:", "Réponse :", "Réponse:", "Respuesta:", "答案："]
-  where !source.contains(label) {
+  for label in InstructionWords.answerLabels where !source.contains(label) {
     guard let range = kept.firstRange(of: label) else { continue }
     kept = kept[..<range.lowerBound]
     while let last = kept.last, " (（[-–—*_".contains(last) { kept.removeLast() }
@@ -238,7 +237,7 @@ private func withoutAnswer(_ text: String, like source: String) -> String {
 
 /// The sentences, each with the space before it. A closing quotation mark ends the text's first
 /// sentence if that has begun with one.
-private func sentences(of text: Substring) -> [String] {
+func sentences(of text: Substring) -> [String] {
   var sentences = [""]
   var isAtEnd = false
   for character in text {
@@ -274,10 +273,10 @@ private func isInKnownScript(_ word: String) -> Bool {
   word.unicodeScalars.contains { $0.value < 0x250 || $0.properties.isIdeographic }
 }
 
-private func hasQuestionMark(_ text: String) -> Bool { text.contains(where: "?？؟".contains) }
+func hasQuestionMark(_ text: String) -> Bool { text.contains(where: "?？؟".contains) }
 
 /// Whether a sentence has an imperative at its start, or after its first comma.
-private func isImperative(_ sentence: String) -> Bool {
+func isImperative(_ sentence: String) -> Bool {
   let clauses = sentence.split(maxSplits: 1, whereSeparator: ",，".contains)
   return clauses.contains { clause in
     words(of: String(clause)).first.map(InstructionWords.imperatives.contains) == true
@@ -294,7 +293,7 @@ private func isFormatInstruction(_ text: String, of source: String) -> Bool {
 }
 
 /// Whether a line marks an example as unsuitable: "N/A", "(Not applicable)", "Skipped".
-private func isSkipMark(_ line: String) -> Bool {
+func isSkipMark(_ line: String) -> Bool {
   let said = words(of: line)
   return InstructionWords.skipMarks.contains { said.starts(with: $0) || said.suffix(2) == $0[...] }
 }
@@ -307,7 +306,7 @@ func isChatter(_ text: String) -> Bool {
 }
 
 /// Removes quotation marks, emphasis, or a pair of tags such as `<question>`, around a text.
-private func withoutMarks(_ text: String) -> String {
+func withoutMarks(_ text: String) -> String {
   if text.first == "<" {
     let tag = text.dropFirst().prefix { $0 != ">" }
     if text.hasSuffix("</\(tag)>"), text.count >= 2 * tag.count + 5 {

@@ -12,6 +12,8 @@ enum InstructionWords {
     respuesta ejemplo 答 例
     """)
 
+  static let answerLabels = ["Answer:", "Antwort:", "Réponse :", "Réponse:", "Respuesta:", "答案："]
+
   static let interrogatives = set(
     """
     what which who whose where when why how is are does do wie wo welche welcher welches wer warum

@@ -69,6 +69,10 @@ public struct Method: Hashable, Codable, Sendable {
   /// False if the user has a prompt for one new instruction, but none for a list of them. The
   /// built-in prompt for lists must not take its place.
   public var hasListPrompt = true
+  /// The most answers about one image that the teacher gives in one reply (paper: 1).
+  public var answersPerRequest = 1
+  /// Whether the augmentor is another model than the teacher.
+  public var hasOwnAugmentor = false
   public var duplicates = DuplicateRule.contentWords
   public var selection = SelectionRule.random
   /// Candidates that the student answers for each one that is selected; nil for the default.
@@ -104,7 +108,8 @@ extension Method {
   /// paper, they are about the images of their sources.
   public var asksAboutNewImages: Bool { preset != .paper }
 
-  /// How many instructions about one image the augmentor writes in one reply (paper: 1).
+  /// How many instructions about one image the augmentor writes in a reply without answers
+  /// (paper: 1).
   public var instructionsPerRequest: Int { preset == .standard && hasListPrompt ? 4 : 1 }
 
   public var scores: ScoreSource { requestedScores ?? .expected }
@@ -121,21 +126,36 @@ extension Method {
 extension Method {
   /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public static let rougeLMax = 0.7
-  /// The most instructions about an image that share a training sample.
-  public static let turnsMax = 8
+  /// The most instructions about an image that share a training sample. That covers a list of
+  /// answers, and a few of the user's own questions.
+  public var turnsMax: Int { max(8, answersPerRequest + answersPerRequest / 3) }
 
   /// The most characters of a new instruction. A long source allows a longer one.
   static func instructionCharactersMax(like source: String) -> Int { max(500, 2 * source.count) }
 }
 
 extension Method {
-  /// An estimate of the size of the cache pool in each iteration, if all new instructions are
+  /// An estimate of how many instructions each iteration after the first adds, if all new ones are
   /// admitted.
-  public func instructionsByIteration(first: Int) -> [Int] {
-    let shares = maxTeacherRequests.map { RequestShares($0, given: first, method: self) }
-    var counts = iterations > 0 ? [shares?.first ?? first] : []
-    while counts.count < iterations, shares?.perIteration != 0, let cache = counts.last {
-      counts.append(cache + addedInstructions(to: cache, first: first, shares))
+  ///
+  /// - Parameters:
+  ///   - first: the instructions of the first iteration.
+  ///   - requests: those that they take; nil if each takes one.
+  ///   - candidates: the user's other instructions.
+  ///   - images: those that new instructions may be about.
+  public func laterInstructions(after first: Int, requests: Int?, candidates: Int, images: Int)
+    -> [Int]
+  {
+    let shares = maxTeacherRequests.map {
+      RequestShares($0, given: (requests ?? first) + candidates, method: self)
+    }
+    var counts: [Int] = []
+    var cache = first
+    while counts.count + 1 < iterations, shares?.perIteration != 0 {
+      var count = addedInstructions(to: cache, first: first, shares)
+      if writesAnswers { count = min(count, newInstructionsMax(pool: cache, images: images)) }
+      counts.append(count)
+      cache += count
     }
     return counts
   }

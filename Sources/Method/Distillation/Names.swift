@@ -15,7 +15,8 @@ extension RunPhase {
   /// The teacher replaces the student's most likely errors, and checks a random sample.
   public static let certifying = RunPhase("certifying")
 
-  /// The teacher answers the iteration's new instructions or images.
+  /// The teacher answers the iteration's new instructions or images. In iteration 0, it writes
+  /// instructions with their answers, which complete the user's own.
   public static func answering(_ iteration: Int) -> RunPhase {
     RunPhase("answering", iteration: iteration)
   }
@@ -70,6 +71,8 @@ extension JobArray {
     "answers for certificates", role: .teacher, unit: .image)
   /// The requests that complete a small validation set, indexed by `AugmentorRequest.index`.
   public static let validationInstructions = JobArray("validation instructions", role: .augmentor)
+  /// The questions of a `ListTrial` that are asked again singly, indexed by their position.
+  public static let listTrial = JobArray("list trial", role: .teacher)
   /// Indexed by `JudgeTrial.Question.index`.
   public static let judgeTrial = JobArray("judge trial", role: .judge)
   /// The same, with answers to validation questions.
@@ -100,6 +103,16 @@ extension JobArray {
   /// Indexed by `AugmentorRequest.index`.
   public static func newInstructions(iteration: Int) -> JobArray {
     JobArray("new instructions \(iteration)", role: .augmentor)
+  }
+
+  /// Like `newInstructions`, if the teacher also writes the answers.
+  public static func answeredInstructions(iteration: Int) -> JobArray {
+    JobArray("answered instructions \(iteration)", role: .augmentor)
+  }
+
+  /// Indexed by `QuestionList.index`.
+  public static func listedAnswers(iteration: Int) -> JobArray {
+    JobArray("listed answers \(iteration)", role: .teacher)
   }
 
   /// A model's answers to the evaluation set at index `set`. The teacher's have iteration 0.

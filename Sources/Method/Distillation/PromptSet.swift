@@ -12,6 +12,8 @@ public struct PromptSet: Hashable, Codable, Sendable {
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
   public var augmentorList: PromptTemplate
+  public var pairList: PromptTemplate
+  public var answerList: PromptTemplate
   public var bootstrap: PromptTemplate
   /// Captioning instructions; never empty.
   public var captions: [String]
@@ -32,6 +34,8 @@ public struct PromptSet: Hashable, Codable, Sendable {
     preference = try PromptTemplate(text(.preference), role: .preference)
     augmentor = try PromptTemplate(text(.augmentor), role: .augmentor)
     augmentorList = try PromptTemplate(text(.augmentorList), role: .augmentorList)
+    pairList = try PromptTemplate(text(.pairList), role: .pairList)
+    answerList = try PromptTemplate(text(.answerList), role: .answerList)
     bootstrap = try PromptTemplate(text(.bootstrap), role: .bootstrap)
     captions = lines(of: text(.captions)).map(\.text)
     guard !captions.isEmpty else { throw .empty(.captions) }
@@ -98,16 +102,26 @@ extension PromptSet {
   /// - Source: Li et al. 2023, section 3.3.3.
   public func newInstructions(_ request: AugmentorRequest, in template: ChatTemplate) -> Prompt {
     let text: (preamble: String, rest: String)
-    if request.sources.count == 1, let source = request.sources.first {
+    if !request.includesAnswers, request.sources.count == 1, let source = request.sources.first {
       let task = tasks[source.type] ?? source.type.name
       text = augmentor.filled([.question: source.text, .task: task])
     } else {
-      let lines = zip(1..., request.sources).map { number, source in
-        "\(number). " + source.text.split(whereSeparator: \.isNewline).joined(separator: " ")
-      }
-      text = augmentorList.filled([.questions: lines.joined(separator: "\n")])
+      let list = request.includesAnswers ? pairList : augmentorList
+      text = list.filled([.questions: numberedList(of: request.sources)])
     }
     return prompt(text.preamble, request.images, text.rest, in: template)
+  }
+
+  /// Builds the teacher's prompt for the answers to several questions about one image.
+  public func answers(to list: QuestionList, in template: ChatTemplate) -> Prompt {
+    let (preamble, rest) = answerList.filled([.questions: numberedList(of: list.questions)])
+    return prompt(preamble, list.questions[0].images, rest, in: template)
+  }
+
+  private func numberedList(of instructions: [Instruction]) -> String {
+    zip(1..., instructions).map { number, instruction in
+      "\(number). " + instruction.text.split(whereSeparator: \.isNewline).joined(separator: " ")
+    }.joined(separator: "\n")
   }
 
   /// The augmentor's prompts without a source instruction.

@@ -12,6 +12,10 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   case augmentor
   /// The augmentor's prompt for a numbered list of new instructions.
   case augmentorList = "augmentor_list"
+  /// The teacher's prompt for a numbered list of new instructions with their answers.
+  case pairList = "pair_list"
+  /// The teacher's prompt for the answers to a numbered list of questions.
+  case answerList = "answer_list"
   /// The teacher's prompt for one of the first instructions, in a run that has only images.
   case bootstrap
   /// Captioning instructions for projector pretraining, one per line; each pair gets a random one.
@@ -27,7 +31,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     switch self {
     case .judge, .preference: [.question, .firstAnswer, .secondAnswer]
     case .augmentor: [.question, .task]
-    case .augmentorList: [.questions]
+    case .augmentorList, .pairList, .answerList: [.questions]
     case .system, .bootstrap, .captions, .tasks: []
     }
   }

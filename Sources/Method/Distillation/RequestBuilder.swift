@@ -48,6 +48,16 @@ public struct RequestBuilder: Sendable {
     return request(to: models.teacher, as: roles.teacher, prompt, seed: seed)
   }
 
+  /// Asks the teacher for the answers to several questions. An instruction's token limit applies to
+  /// each, because the teacher may repeat the question.
+  public func teacherAnswers(to list: QuestionList) -> GenerationRequest {
+    var role = roles.teacher
+    role.sampling.maxTokens = roles.augmentor.sampling.maxTokens * list.questions.count
+    let prompt = prompts.answers(to: list, in: role.template)
+    let seed = seeds.teacherAnswer(to: list.questions[0].id)
+    return request(to: models.teacher, as: role, prompt, seed: seed)
+  }
+
   /// `S(V_k, X_k)` of the student after this iteration's fine-tuning.
   public func answer(of student: Digest, to instruction: Instruction, iteration: Int)
     -> GenerationRequest
@@ -60,10 +70,21 @@ public struct RequestBuilder: Sendable {
   /// The student's greedy answer. A sampled token may be unlikely although the student is sure, so
   /// it would not measure uncertainty.
   public func greedyAnswer(of student: Digest, to candidate: Instruction) -> GenerationRequest {
-    var role = roles.student
+    greedyAnswer(of: student, as: roles.student, to: candidate)
+  }
+
+  /// The teacher's greedy answer, with which one from a list is compared.
+  public func greedyTeacherAnswer(to instruction: Instruction) -> GenerationRequest {
+    greedyAnswer(of: models.teacher, as: roles.teacher, to: instruction)
+  }
+
+  private func greedyAnswer(of model: Digest, as role: RoleSettings, to instruction: Instruction)
+    -> GenerationRequest
+  {
+    var role = role
     role.sampling = RoleSampling(temperature: 0, maxTokens: role.sampling.maxTokens)
-    let prompt = prompts.answer(candidate.messages, in: role.template)
-    return request(to: student, as: role, prompt, seed: 0)
+    let prompt = prompts.answer(instruction.messages, in: role.template)
+    return request(to: model, as: role, prompt, seed: 0)
   }
 
   /// Asks the judge to score both answers, in one order (eq. 5).
@@ -95,7 +116,9 @@ public struct RequestBuilder: Sendable {
     role.sampling.maxTokens *= asked.sources.count
     let prompt = prompts.newInstructions(asked, in: role.template)
     let seed = seeds.newInstructions(asked.index, iteration: iteration)
-    return request(to: models.augmentor, as: role, prompt, form: role.instructionForm, seed: seed)
+    // As JSON, each pair would take a third more tokens.
+    let form = asked.includesAnswers ? .text : role.instructionForm
+    return request(to: models.augmentor, as: role, prompt, form: form, seed: seed)
   }
 
   /// Asks a question of an evaluation set as it is worded there.

@@ -11,7 +11,7 @@ import ComdDomain
 /// If the user has asked for a judge, the first iteration takes at most an equal share, so that
 /// requests are left for judging and augmenting. There are then no candidates.
 public struct RequestShares: Hashable, Sendable {
-  /// The user's instructions that the teacher answers in the first iteration.
+  /// The requests for the user's instructions in the first iteration.
   public var first: Int
   /// The requests of each later iteration.
   public var perIteration: Int
@@ -20,7 +20,7 @@ public struct RequestShares: Hashable, Sendable {
 
   /// - Parameters:
   ///   - requests: those that are left for training data.
-  ///   - given: the user's instructions that have no answer yet.
+  ///   - given: the requests that it would take to answer all of the user's instructions.
   public init(_ requests: Int, given: Int, method: Method) {
     let requests = max(0, requests - method.requestsReservedForJudge)
     let later = max(0, method.iterations - 1)
@@ -83,10 +83,12 @@ extension Method {
 
   /// How many instructions can be both written and answered with these requests.
   public func newInstructions(forRequests requests: Int) -> Int {
-    requests * instructionsPerRequest / (instructionsPerRequest + 1)
+    if writesAnswers { return requests * answersPerRequest }
+    return requests * instructionsPerRequest / (instructionsPerRequest + 1)
   }
 
-  /// Draws the first iteration's instructions at random, and the candidates for the others.
+  /// Draws the first iteration's instructions at random, and the candidates for the others. Those
+  /// that share a request are drawn together.
   ///
   /// - Parameters:
   ///   - requests: those that are left for training data.
@@ -96,9 +98,10 @@ extension Method {
     _ requests: Int, for given: [InstructionDraft], isFree: (InstructionDraft) -> Bool
   ) -> (first: [InstructionDraft], plan: RequestPlan) {
     var random = SeededRandom(seed: Seeds(run: seed).selection(iteration: 0))
-    let paid = random.shuffled(given.indices.filter { !isFree(given[$0]) })
-    let shares = RequestShares(requests, given: paid.count, method: self)
-    let rest = paid.dropFirst(shares.first)
+    let paid = given.indices.filter { !isFree(given[$0]) }
+    let groups = random.shuffled(answerGroups(of: paid.lazy.map { given[$0].instruction }))
+    let shares = RequestShares(requests, given: groups.count, method: self)
+    let rest = groups.dropFirst(shares.first).joined().map { paid[$0] }
     let later = Set(rest)
     let candidates = rest.prefix(shares.candidates).sorted().map { given[$0] }
     return (

@@ -7,14 +7,19 @@ extension EvaluationQuestion {
   /// question types of VQA do (Antol et al. 2015), and is `other` without any.
   public var skill: String {
     if let type, ![.conversation, .detail, .complexReasoning].contains(type) { return type.name }
-    // A format instruction, such as "Answer with a number", usually follows the question.
-    let question = text.prefix { $0 != "?" }
-    let padded = " " + words(of: String(question)).joined(separator: " ") + " "
-    let match = skillKeywords.first { _, keywords in
-      keywords.split(separator: ",").contains { padded.contains(" \(trimmed($0)) ") }
-    }
-    return match?.skill ?? "other"
+    return keywordSkill(of: text)
   }
+}
+
+func keywordSkill(of text: String) -> String {
+  // A format instruction, such as "Answer with a number", usually follows the question.
+  let question = text.prefix { $0 != "?" }
+  let padded = " " + words(of: String(question)).joined(separator: " ") + " "
+  return skillPhrases.first { $0.phrases.contains { padded.contains($0) } }?.skill ?? "other"
+}
+
+private let skillPhrases = skillKeywords.map { skill, keywords in
+  (skill: skill, phrases: keywords.split(separator: ",").map { " \(trimmed($0)) " })
 }
 
 /// The first skill with a matching keyword wins: "How many cups are on the left?" is counting.

@@ -1,3 +1,4 @@
+public import ComdDistillation
 public import ComdDomain
 public import ComdEvaluation
 
@@ -122,6 +123,10 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var judgedQuestions: Int?
   /// The saved student's agreement if it is not shown the images.
   public var withoutImages: Double?
+  /// What the teacher's lists of answers were like; absent if the run has asked for none.
+  public var lists: ListTrial?
+  /// The skills in which its own yes-or-no questions mostly have the answer yes; absent if none.
+  public var lopsidedSkills: [YesShare]?
   /// How the student's resolution was chosen.
   public var input: InputTrial?
 

@@ -11,26 +11,113 @@ struct InstructionForecast {
   let first: [Instruction]
   let benchmarkRequests: Int
   /// The requests with which the teacher has yet to write those.
-  var firstInstructions = 0
+  let firstInstructions: Int
+  /// The requests that complete the first pool, if the teacher writes their answers too.
+  private let firstPoolLists: [AugmentorRequest]
+
+  private static let tokensOfShortTurn = 25
 
   private var method: Method { settings.method }
   private var augments: Bool { plan.augments(under: method) }
 
-  /// The instructions with which the augmentor completes the first pool.
-  private var added: Int {
-    let images = Set(first.lazy.flatMap(\.images)).count + plan.freshImages.count
-    let most = method.newInstructionsMax(pool: first.count, images: images)
-    return min(most, method.newInstructions(forRequests: plan.firstPoolRequests))
+  init(
+    settings: RunSettings, plan: InstructionPlan, first: [Instruction], benchmarkRequests: Int,
+    firstInstructions: Int = 0
+  ) {
+    self.settings = settings
+    self.plan = plan
+    self.first = first
+    self.benchmarkRequests = benchmarkRequests
+    self.firstInstructions = firstInstructions
+    var pools = Pools()
+    pools.refresh(withNumbered: first)
+    firstPoolLists = plan.firstPoolLists(settings.method, pools)
+  }
+
+  /// The instructions that are new in an iteration, and the requests that they take.
+  private struct Addition {
+    var instructions: Int
+    var writing = 0
+    var answering = 0
+    /// How many of those requests have several answers, and how many answers they have in all.
+    var lists = 0
+    var listed = 0
+  }
+
+  private var images: Int { Set(first.lazy.flatMap(\.images)).count + plan.freshImages.count }
+
+  /// The user's instructions in the first iteration.
+  private var given: Addition {
+    let groups = method.answerGroups(of: first.lazy.filter(settings.asksTeacher))
+    let lists = groups.filter { $0.count > 1 }
+    return Addition(
+      instructions: first.count, answering: groups.count, lists: lists.count,
+      listed: lists.joined().count)
+  }
+
+  /// The instructions with which the first pool is completed.
+  private var added: Addition {
+    let lists = firstPoolLists.filter(\.includesAnswers)
+    if lists.isEmpty {
+      var single = method
+      if method.writesAnswers { single = method.withoutAnswerLists }
+      let most = single.newInstructionsMax(pool: first.count, images: images)
+      return written(min(most, single.newInstructions(forRequests: plan.firstPoolRequests)), single)
+    }
+    let instructions = firstPoolLists.map(\.sources.count).reduce(0, +)
+    let listed = lists.map(\.sources.count).reduce(0, +)
+    return Addition(
+      instructions: instructions, writing: firstPoolLists.count, answering: instructions - listed,
+      lists: lists.count, listed: listed)
+  }
+
+  private func written(_ count: Int, _ method: Method) -> Addition {
+    let perRequest = method.writesAnswers ? method.answersPerRequest : method.instructionsPerRequest
+    let requests = (count + perRequest - 1) / perRequest
+    guard method.writesAnswers else {
+      return Addition(instructions: count, writing: requests, answering: count)
+    }
+    return Addition(instructions: count, writing: requests, lists: requests, listed: count)
+  }
+
+  /// What each iteration after the first adds.
+  private var later: [Addition] {
+    let writesAnswers = method.writesAnswers && first.contains(where: \.suitsAnswerList)
+    var method = writesAnswers ? method : method.withoutAnswerLists
+    method.maxTeacherRequests = plan.requests?.total
+    // The paper's rule has no minimum, so assume one variant of each first instruction.
+    if method.minNewInstructions == 0, plan.requests == nil { method.minNewInstructions = nil }
+    let (given, added) = (given, added)
+    let firstRequests = given.answering + added.answering + (writesAnswers ? added.writing : 0)
+    let counts = method.laterInstructions(
+      after: first.count + added.instructions, requests: writesAnswers ? firstRequests : nil,
+      candidates: plan.requests?.candidates.count ?? 0, images: images)
+    return counts.map { augments ? written($0, method) : Addition(instructions: $0, answering: $0) }
   }
 
   /// The size of the cache pool in each iteration.
   private var totals: [Int] {
-    var method = method
-    method.maxTeacherRequests = plan.requests?.total
-    // The paper's rule has no minimum, so assume one variant of each first instruction.
-    if method.minNewInstructions == 0, plan.requests == nil { method.minNewInstructions = nil }
-    let candidates = plan.requests?.candidates.count ?? 0
-    return method.instructionsByIteration(first: first.count + added + candidates)
+    if method.iterations == 0 { return [] }
+    return later.reduce(into: [first.count + added.instructions]) { totals, addition in
+      totals.append(totals[totals.count - 1] + addition.instructions)
+    }
+  }
+
+  /// What the lists of answers take; nil if the run has none. A token is about four bytes of text.
+  var lists: AnswerListForecast? {
+    let suitable = first.filter(\.suitsAnswerList)
+    let (given, written) = (given, [added] + later)
+    let pairs = written.map(\.listed).reduce(0, +)
+    let pairLists = written.map(\.lists).reduce(0, +)
+    guard given.lists + pairLists > 0, method.iterations > 0 else { return nil }
+    let questionTokens = suitable.map(\.text.utf8.count).reduce(0, +) / max(1, suitable.count) / 4
+    // The wording of the prompt, an item's number, and a short answer with its label.
+    let (wording, number, answer) = (120, 3, 3)
+    let items = given.listed + pairs
+    return AnswerListForecast(
+      lists: given.lists + pairLists, answers: items,
+      promptTokens: (given.lists + pairLists) * wording + items * (number + questionTokens),
+      replyTokens: items * (number + answer) + pairs * questionTokens)
   }
 
   private var validationCount: Int {
@@ -57,15 +144,16 @@ struct InstructionForecast {
   var phases: [PhaseForecast] {
     let totals = totals
     let questions = benchmarkRequests + validationCount
-    /// The augmentor's requests for this many instructions.
-    func lists(_ instructions: Int) -> Int {
-      (instructions + method.instructionsPerRequest - 1) / method.instructionsPerRequest
-    }
+    let (given, added, later) = (given, added, later)
+    let checks = min(lists?.answers ?? 0, method.requestsForListTrial)
 
     // The instructions about one image form one sample, in which they share its tokens.
-    let images = Set(first.lazy.flatMap(\.images)).count
-    let perImage = images > 0 ? max(1, first.count / images) : 1
+    let images = Set(first.lazy.flatMap(\.images) + firstPoolLists.flatMap(\.images)).count
+    let shown = first.count + (firstPoolLists.isEmpty ? 0 : added.instructions)
+    let perImage = images > 0 ? min(method.turnsMax, max(1, shown / images)) : 1
     var shape = SampleShape.typical
+    // Lists have only short answers.
+    if added.lists > 0 { shape.textTokens = Self.tokensOfShortTurn }
     shape.textTokens *= perImage
     let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: shape)
     /// The student's time for these numbers of instructions.
@@ -82,23 +170,28 @@ struct InstructionForecast {
     var phases = [
       PhaseForecast(.bootstrapping, requests: firstInstructions),
       PhaseForecast(
-        .augmenting(0), requests: lists(added) + plan.validationImages.count, to: .augmentor),
+        .augmenting(0),
+        requests: (added.lists > 0 ? 0 : added.writing) + plan.validationImages.count,
+        to: .augmentor),
       PhaseForecast(.pretraining, coreSeconds: settings.hasPretraining ? nil : 0),
       PhaseForecast(
         .evaluating(0), requests: questions,
         coreSeconds: seconds(new: questions, answered: 2 * questions)),
+      PhaseForecast(.answering(0), requests: added.lists > 0 ? added.writing : 0, to: .augmentor),
     ]
     for (index, total) in totals.enumerated() {
       let iteration = index + 1
       let new = total - (index > 0 ? totals[index - 1] : 0)
       if index > 0 {
-        let writing = PhaseForecast(.augmenting(index), requests: lists(new), to: .augmentor)
+        let writing = PhaseForecast(
+          .augmenting(index), requests: later[index - 1].writing, to: .augmentor)
         phases.append(augments ? writing : PhaseForecast(.selecting(index)))
       }
       let trained = method.trainsOnAllInstructions ? total : new
-      let references = index > 0 ? 0 : first.count { !settings.asksTeacher(about: $0) }
+      let answering =
+        index > 0 ? later[index - 1].answering : given.answering + added.answering + checks
       phases += [
-        PhaseForecast(.answering(iteration), requests: max(0, new - references)),
+        PhaseForecast(.answering(iteration), requests: answering),
         PhaseForecast(.fineTuning(iteration), coreSeconds: seconds(new: new, trained: trained)),
         PhaseForecast(.evaluating(iteration), coreSeconds: seconds(answered: 3 * questions)),
       ]
@@ -110,5 +203,24 @@ struct InstructionForecast {
           coreSeconds: seconds(answered: assessed)))
     }
     return phases
+  }
+}
+
+/// The requests of a run that have several answers.
+package struct AnswerListForecast: Sendable {
+  package var lists: Int
+  package var answers: Int
+  /// Of all lists together, and without their images.
+  package var promptTokens: Int
+  package var replyTokens: Int
+
+  package var sentence: String {
+    "About \(lists) of the requests are lists, with \(answers) answers in all. Besides their "
+      + "images, they take about \(thousands(promptTokens)) input and \(thousands(replyTokens)) "
+      + "output tokens."
+  }
+
+  private func thousands(_ tokens: Int) -> String {
+    tokens < 1_000 ? "\(tokens)" : "\((tokens + 500) / 1_000)k"
   }
 }

@@ -20,6 +20,8 @@ extension Fact {
   static let hasImportedResults = "has_imported_results"
   /// The instruction file's short answers.
   static let answerKey = "answer_key"
+  /// The `ListTrial` of the teacher.
+  static let listTrial = "list_trial"
   /// The digest of the images for which first instructions were last requested.
   static let bootstrapImages = "bootstrap_images"
 

@@ -11,6 +11,8 @@ struct Augmentor {
   private let inputs: RunInputs
   private let plan: InstructionPlan
   private let allowance: IterationAllowance
+  /// Both pools, with only the user's instructions.
+  private let imported: Pools
 
   private var method: Method { inputs.settings.method }
   private var prompts: PromptSet { inputs.preparation.prompts }
@@ -20,6 +22,7 @@ struct Augmentor {
     self.inputs = inputs
     plan = data.plan
     allowance = data.allowance
+    imported = data.importedPools
   }
 
   /// Writes the next iteration's instructions, and filters them: see `admit`.
@@ -29,24 +32,116 @@ struct Augmentor {
   func writeInstructions(from pools: Pools, iteration: Int) async throws -> [Instruction] {
     try await run.phase(.augmenting(iteration)) {
       let limit = try allowance.augmentation(in: iteration, pools)
-      try await write(from: pools, limit: limit, iteration: iteration)
+      let lists = try requests(method, from: pools, limit: limit, iteration: iteration)
+      let trial = try await testLists(among: lists, pools, iteration: iteration)
+      if let trial, trial.hasPairs {
+        try await writeWithAnswers(
+          lists, after: trial, to: pools, limit: limit, iteration: iteration)
+      } else {
+        try await writeWithoutAnswers(from: pools, limit: limit, iteration: iteration)
+      }
     }
     return try run.store.tuningPool(of: iteration + 1, after: pools)
   }
 
-  /// Completes a small first pool and a small validation set, with instructions like the user's
+  // MARK: The first iteration
+
+  /// Completes a small validation set and a small first pool, with instructions like the user's
   /// about unused images. This is not in the paper.
   ///
-  /// - Returns: both pools before the first iteration.
-  func completeFirstInstructions(_ imported: Pools) async throws -> Pools {
-    guard plan.completesFirstInstructions else { return imported }
+  /// If the teacher can write the answers too, the first pool is left to `addAnsweredInstructions`.
+  func completeFirstInstructions() async throws {
+    guard plan.completesFirstInstructions else { return }
     let _: [EvaluationQuestion] = try await run.phase(.augmenting(0)) {
-      let passed = try await write(from: imported, limit: plan.firstPoolRequests, iteration: 0)
-      return passed ? try await writeValidationQuestions(like: imported) : []
+      let lists = plan.firstPoolLists(method, imported)
+      if try await testLists(among: lists, imported, iteration: 0)?.hasPairs != true {
+        // The plan has counted on lists for the user's own questions.
+        let settings = inputs.settings
+        let saved =
+          try run.store.listTrial() == nil
+          ? 0
+          : settings.requests(toAnswer: imported.cache, under: method.withoutAnswerLists)
+            - settings.requests(toAnswer: imported.cache, under: method)
+        let limit = max(0, plan.firstPoolRequests - saved)
+        guard try await writeWithoutAnswers(from: imported, limit: limit, iteration: 0) else {
+          return []
+        }
+      }
+      return try await writeValidationQuestions(like: imported)
+    }
+  }
+
+  /// Has the teacher write the rest of the first pool with its answers. That is most of a run's
+  /// cost, so it follows the validation set: a run whose budget ends here still has a verdict.
+  ///
+  /// - Returns: both pools before the first iteration.
+  func addAnsweredInstructions() async throws -> Pools {
+    guard plan.completesFirstInstructions else { return imported }
+    let lists = plan.firstPoolLists(method, imported)
+    if lists.contains(where: \.includesAnswers), let trial = try run.store.listTrial(),
+      trial.hasPairs
+    {
+      try await run.phase(.answering(0)) {
+        let reserved = try run.store.verdictReserve().requests / method.iterations
+        let limit = plan.firstPoolRequests - min(reserved, plan.firstPoolRequests / 2)
+        try await writeWithAnswers(lists, after: trial, to: imported, limit: limit, iteration: 0)
+      }
     }
     var pools = Pools()
     pools.refresh(withNumbered: try run.store.tuningPool(of: 1, after: pools))
     return pools
+  }
+
+  // MARK: Writing
+
+  private func requests(_ method: Method, from pools: Pools, limit: Int?, iteration: Int) throws
+    -> [AugmentorRequest]
+  {
+    let unanswered = try run.store.unansweredInstructions()
+    return method.augmentorRequests(
+      from: pools, assessments: try run.store.assessments(iteration: iteration),
+      fresh: plan.freshImages, limit: limit, iteration: iteration
+    ) { !unanswered.contains($0) }
+  }
+
+  /// The teacher's trial; nil if none of the requests includes answers.
+  private func testLists(among requests: [AugmentorRequest], _ pools: Pools, iteration: Int)
+    async throws -> ListTrial?
+  {
+    let lists = requests.filter(\.includesAnswers)
+    if lists.isEmpty { return nil }
+    return try await ListTester(run, inputs).trial(on: lists.count) { count, stage in
+      let array = JobArray.answeredInstructions(iteration: iteration)
+      let sent = Array(lists.prefix(count))
+      try await run.ask(
+        jobs(for: sent, as: array, iteration), as: stage, toleratesFailures: true, maxMissing: 0)
+      var scratch = pools
+      let proposals = Array(try self.proposals(of: sent, in: array).joined())
+      let decisions = admit(
+        proposals, to: &scratch, iteration: iteration, method: method, prompts: prompts)
+      return listedAnswers(proposals, decisions, in: scratch)
+    }
+  }
+
+  /// Records the admitted instructions as the tuning pool of the next iteration, with the answers
+  /// that have come with them.
+  ///
+  /// - Parameter limit: the most requests for writing and answering them.
+  private func writeWithAnswers(
+    _ planned: [AugmentorRequest], after trial: ListTrial, to pools: Pools, limit: Int?,
+    iteration: Int
+  ) async throws {
+    let array = JobArray.answeredInstructions(iteration: iteration)
+    let requests = planned.within(limit, unansweredFraction: trial.unansweredFraction)
+    // The lists that a limit allows are worth training on.
+    let reached = try await run.ask(
+      jobs(for: requests, as: array, iteration), as: Stage("Asking the teacher", unit: "lists"),
+      maxMissing: max(0, requests.count - 1))
+    if let reached { try run.store.setFact(Fact.reachedLimit, reached.name) }
+
+    let replies = try run.store.results(of: array)
+    let ended = reached == nil ? requests : requests.filter { replies[$0.index] != nil }
+    try await record(ended, in: array, after: pools, limit: limit, iteration: iteration)
   }
 
   /// Records the admitted instructions as the tuning pool of the next iteration.
@@ -54,29 +149,50 @@ struct Augmentor {
   /// - Parameter limit: the most requests for writing and answering them.
   /// - Returns: false if the augmentor has failed its pilot.
   @discardableResult
-  private func write(from pools: Pools, limit: Int?, iteration: Int) async throws -> Bool {
-    let unanswered = try run.store.unansweredInstructions()
-    let sources = method.instructionsToAugment(
-      limit.map(method.newInstructions), in: iteration, pools: pools,
-      assessments: try run.store.assessments(iteration: iteration)
-    ) { !unanswered.contains($0) }
-    let requests = method.augmentorRequests(
-      from: sources.compactMap { pools[$0] }, fresh: plan.freshImages, pools: pools, limit: limit,
-      iteration: iteration)
+  private func writeWithoutAnswers(from pools: Pools, limit: Int?, iteration: Int) async throws
+    -> Bool
+  {
+    let failedLists = try run.store.jobCount(of: .answeredInstructions(iteration: iteration))
+    let limit = limit.map { max(0, $0 - failedLists) }
+    let requests = try requests(
+      method.withoutAnswerLists, from: pools, limit: limit, iteration: iteration)
     guard try await passesPilot(requests, pools, iteration: iteration) else { return false }
+    let array = JobArray.newInstructions(iteration: iteration)
+    try await ask(requests, as: array, iteration)
+    try await record(requests, in: array, after: pools, limit: limit, iteration: iteration)
+    return true
+  }
 
-    let replies = try await ask(requests, as: .newInstructions(iteration: iteration), iteration)
+  /// Filters the replies to these requests, and records the outcome.
+  private func record(
+    _ requests: [AugmentorRequest], in array: JobArray, after pools: Pools, limit: Int?,
+    iteration: Int
+  ) async throws {
+    let proposals = Array(try proposals(of: requests, in: array).joined())
     var next = pools
     let decisions = admit(
-      Array(replies.joined()), to: &next, iteration: iteration, method: method, prompts: prompts)
+      proposals, to: &next, iteration: iteration, method: method, prompts: prompts)
+    let answers = listedAnswers(proposals, decisions, in: next).compactMap { entry in
+      entry.answer.map { Record.listedAnswer(to: entry.instruction.id, $0) }
+    }
     try run.record(
       records(of: decisions, iteration: iteration)
-        + [.instructions(Array(next.tuning), iteration: iteration + 1)])
-    try await warn(about: decisions, to: requests, in: .newInstructions(iteration: iteration))
+        + [.instructions(Array(next.tuning), iteration: iteration + 1)] + answers)
+    try await warn(about: decisions, to: requests, in: array)
     if let limit, method.iterations == 1 {
-      await report(unused: limit - requests.count - next.tuning.count, of: limit)
+      let singles = next.tuning.count - answers.count
+      await report(unused: limit - requests.count - singles, of: limit)
     }
-    return true
+  }
+
+  /// The admitted instructions, each with the answer that its proposal has.
+  private func listedAnswers(_ proposals: [Proposal], _ decisions: [Decision], in pools: Pools)
+    -> [ListedAnswer]
+  {
+    zip(proposals, decisions).compactMap { proposal, decision in
+      guard case .admitted(let id) = decision.outcome else { return nil }
+      return pools[id].map { ListedAnswer($0, answer: proposal.answer) }
+    }
   }
 
   private func writeValidationQuestions(like pools: Pools) async throws -> [EvaluationQuestion] {
@@ -111,16 +227,27 @@ struct Augmentor {
   }
 
   /// - Returns: the proposals of each request.
+  @discardableResult
   private func ask(
     _ requests: [AugmentorRequest], as array: JobArray, _ iteration: Int, followedBy others: Int = 0
   ) async throws -> [[Proposal]] {
     if requests.isEmpty { return [] }
-    let list = Requests(array, for: requests, index: \.index, record: \.sources.first?.record) {
-      [inputs] in inputs.requests.newInstructions($0, iteration: iteration)
-    }
     let subject = array == .validationInstructions ? "validation questions" : "new instructions"
     let stage = Stage(others > 0 ? "Testing the augmentor" : "Writing " + subject)
-    try await run.ask(list, as: stage, followedBy: others)
+    try await run.ask(jobs(for: requests, as: array, iteration), as: stage, followedBy: others)
+    return try proposals(of: requests, in: array)
+  }
+
+  private func jobs(for requests: [AugmentorRequest], as array: JobArray, _ iteration: Int)
+    -> Requests
+  {
+    Requests(array, for: requests, index: \.index, record: \.sources.first?.record) { [inputs] in
+      inputs.requests.newInstructions($0, iteration: iteration)
+    }
+  }
+
+  private func proposals(of requests: [AugmentorRequest], in array: JobArray) throws -> [[Proposal]]
+  {
     let replies = try run.store.results(of: array)
     return requests.map { $0.proposals(in: replies[$0.index]) }
   }
@@ -136,8 +263,8 @@ struct Augmentor {
     guard 4 * unused > limit else { return }
     await run.show(
       .notice(
-        "\(unused) requests of the limit stay unused, because the augmentor has written too few "
-          + "instructions: more images, or more --iterations, would use them"))
+        "\(unused) requests of the limit stay unused, because there are too few new instructions: "
+          + "more images, or more --iterations, would use them"))
   }
 
   /// - Parameter decisions: one for each source of the requests, in their order.

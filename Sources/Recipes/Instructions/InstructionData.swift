@@ -3,9 +3,11 @@ import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
 import ComdEvaluation
+import ComdExecutors
 import ComdSettings
 import ComdStore
 import ComdTasks
+import Logging
 
 /// The user's instructions, divided into the first pool, the validation set and the candidates.
 struct InstructionData {
@@ -105,7 +107,8 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
 
   let plan: InstructionPlan
   var pools = Pools()
-  if try store.hasFixedInputs() {
+  let isResumed = try store.hasFixedInputs()
+  if isResumed {
     try inputs.checkResumedFiles { _ = try preparation.readInstructions(for: models) }
     plan = try store.instructionPlan()
     try await inputs.begin(showing: nil)
@@ -132,13 +135,26 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
   let forecast = InstructionForecast(
     settings: inputs.settings, plan: plan, first: pools.cache,
     benchmarkRequests: inputs.benchmarkRequests
-  ).phases
+  )
+  if !isResumed { announce(forecast, inputs) }
   run.progress.show(pools)
   run.progress.update { figures in
     figures.iterations = method.iterations
-    figures.forecast = forecast
+    figures.forecast = forecast.phases
   }
   return data
+}
+
+/// Lists make the number of requests a poor guide to a run's cost and time.
+private func announce(_ forecast: InstructionForecast, _ inputs: RunInputs) {
+  guard let lists = forecast.lists else { return }
+  let phases = forecast.phases
+  let requests = phases.map(\.requests).reduce(0, +)
+  let rates = WorkRates(cores: availableProcessors(), secondsPerRequest: nil)
+  let time = rates.studentSeconds(in: phases).map {
+    " Training and running the student takes roughly \(clock($0)) on a machine like this one."
+  }
+  inputs.log.notice("the plan has \(requests) requests. \(lists.sentence)\(time ?? "")")
 }
 
 extension GenerationResult? {

@@ -29,6 +29,14 @@ struct InstructionPlan: Codable, Sendable {
     return (requests.augments && method.iterations > 1) || method.judgesShortAnswers
   }
 
+  /// The requests that complete the first pool, if the teacher passes its `ListTrial`.
+  func firstPoolLists(_ method: Method, _ imported: Pools) -> [AugmentorRequest] {
+    guard method.writesAnswers, firstPoolRequests > 0 else { return [] }
+    return method.augmentorRequests(
+      from: imported, assessments: [:], fresh: freshImages, limit: firstPoolRequests, iteration: 0
+    ) { _ in true }
+  }
+
   /// The images that may be trained on, besides those of the first pool.
   var laterImages: [Digest] { freshImages + (requests?.candidates.flatMap(\.images) ?? []) }
 
@@ -120,14 +128,16 @@ extension InstructionPlan {
     let reusesImages =
       method.iterations == 1 && method.asksAboutNewImages && pool.contains { $0.images.count == 1 }
     guard var total = requests?.total, !freshImages.isEmpty || reusesImages else { return }
-    let answers = pool.count(where: settings.asksTeacher)
+    let answers = settings.requests(toAnswer: pool, under: method)
     let perImage = method.instructionsPerRequest
 
     // Captioned images cannot validate a student that is pretrained on them.
     let mayHoldOut = settings.data.validationSize == nil && !settings.hasPretraining
     if mayHoldOut {
       let missing = DataSettings.usefulValidationSize - validation.count
-      let affordable = (total - answers - method.requestsReservedForJudge) / 8
+      // Beside lists, these requests are a larger part of the limit, but not of the cost.
+      let parts = method.writesAnswers ? 4 : 8
+      let affordable = (total - answers - method.requestsReservedForJudge) / parts
       let images = max(0, min(min(missing, affordable) / perImage, freshImages.count / 5))
       validationImages = freshImages.filter { !trainedBefore.contains($0) }.suffix(images)
       freshImages.removeAll(where: Set(validationImages).contains)

@@ -56,6 +56,9 @@ struct InstructionReport {
     verdict.longAnswers = rows.count { !$0.reference.isShort }
     verdict.augmentedQuestions = rows.count { $0.item >= plan.validation.count }
     verdict.lookalikes = plan.lookalikes
+    verdict.lists = try store.listTrial()
+    let lopsided = try store.lopsidedSkills(upTo: saved)
+    verdict.lopsidedSkills = lopsided.isEmpty ? nil : lopsided
     verdict.input = try store.value(inputTrialFact)
     if verdict.images > 0 {
       let blind = try store.results(
@@ -73,8 +76,8 @@ struct InstructionReport {
     let instructions = report.iterations.prefix(iteration).reduce(0) {
       $0 + ($1.pools?.tuning ?? 0)
     }
-    let answers = try store.jobCount(of: .teacherAnswers, upToIndex: instructions)
     let allowance = IterationAllowance(inputs: inputs, plan: plan.requests)
+    let answers = try allowance.answers(upTo: instructions, iteration: iteration)
     return try store.jobCount(of: .firstInstructions) + answers
       + allowance.judgeAndAugmentorRequests(before: iteration)
   }

@@ -18,7 +18,7 @@ struct IterationAllowance {
   /// has left. For a judge that the user has asked for, the requests are reserved.
   func coversJudgeTrial(after pools: Pools) throws -> Bool {
     guard let total = try totalForTraining(), !method.judgesShortAnswers else { return true }
-    let used = try answers(to: pools.cache) + jobs(.newInstructions(iteration: 0))
+    let used = try answers(upTo: pools.cache.count, iteration: 1) + writing(in: 0)
     return total - used >= 4 * method.requestsForJudgeTrial
   }
 
@@ -38,17 +38,29 @@ struct IterationAllowance {
   func judgeAndAugmentorRequests(before iteration: Int) throws -> Int {
     let trial = iteration > 1 ? try jobs(.judgeTrial) : 0
     return try (0..<iteration).reduce(trial) { sum, earlier in
-      try sum + judgments(in: earlier) + jobs(.newInstructions(iteration: earlier))
+      try sum + judgments(in: earlier) + writing(in: earlier)
     }
   }
 
-  /// The requests for training data that are left after an iteration's fine-tuning. It is negative
-  /// if the pools have more instructions than the teacher may answer.
+  /// How many of an iteration's instructions may have a request to themselves, once its lists are
+  /// answered. The verdict's judge takes at most half of those requests.
+  func singleAnswers(in iteration: Int, _ pools: Pools) throws -> Int? {
+    guard let plan else { return nil }
+    let earlier = pools.cache.count - pools.tuning.count
+    let used =
+      try answers(upTo: earlier, iteration: iteration)
+      + judgeAndAugmentorRequests(before: iteration)
+    let left = max(0, plan.total - used)
+    return try max(left - inputs.store.verdictReserve().requests, left - left / 2)
+  }
+
+  /// The requests for training data that are left after an iteration's fine-tuning.
   func unplanned(after iteration: Int, _ pools: Pools) throws -> Int? {
     guard let total = try totalForTraining() else { return nil }
-    var used = try answers(to: pools.cache) + judgeAndAugmentorRequests(before: iteration)
+    var used = try answers(upTo: pools.cache.count, iteration: iteration)
+    used += try judgeAndAugmentorRequests(before: iteration)
     if iteration == 1 { used += try jobs(.judgeTrial) }
-    return total - used
+    return max(0, total - used)
   }
 
   /// The requests that the limit has left once an iteration is over, including the spare ones.
@@ -57,8 +69,8 @@ struct IterationAllowance {
     let trial = try jobs(.validationJudgeTrial) + (iteration <= 1 ? jobs(.judgeTrial) : 0)
     let others = try judgeAndAugmentorRequests(before: max(1, iteration)) + judgments(in: iteration)
     let used =
-      try trial + others + jobs(.teacherAnswers)
-      + (iteration > 0 ? jobs(.newInstructions(iteration: iteration)) : 0)
+      try trial + others + answers(upTo: .max, iteration: iteration)
+      + (iteration > 0 ? writing(in: iteration) : 0)
     // Only the ledger knows of retries, and of a limit that was lowered.
     let sent = try inputs.store.ledger.totals().values.reduce(0) { $0 + $1.usage.requests }
     return max(0, min(plan.total + inputs.settings.spareTeacherRequests - used, limit - sent))
@@ -72,13 +84,20 @@ struct IterationAllowance {
   /// The requests between this iteration's fine-tuning and the next one, or the end of the run.
   private func share(after iteration: Int, _ pools: Pools) throws -> Int? {
     guard let unplanned = try unplanned(after: iteration, pools) else { return nil }
-    if iteration == method.iterations { return max(0, unplanned) }
+    if iteration == method.iterations { return unplanned }
     let unreserved = unplanned - method.requestsForLastAssessment
     return max(0, unreserved / (method.iterations - iteration))
   }
 
-  private func answers(to instructions: [Instruction]) -> Int {
-    instructions.count(where: inputs.settings.asksTeacher)
+  /// The teacher's requests for the first `count` instructions, which are those up to an iteration.
+  func answers(upTo count: Int, iteration: Int) throws -> Int {
+    let singles = try inputs.store.jobCount(of: .teacherAnswers, upToIndex: count)
+    return try (0...iteration).reduce(singles) { try $0 + jobs(.listedAnswers(iteration: $1)) }
+  }
+
+  private func writing(in iteration: Int) throws -> Int {
+    try jobs(.newInstructions(iteration: iteration))
+      + jobs(.answeredInstructions(iteration: iteration))
   }
 
   /// Whether a judgment is retried can depend on the order of replies, so all attempts count.
@@ -95,5 +114,10 @@ extension RunSettings {
   /// False if the student is trained on the instruction's own answer.
   func asksTeacher(about instruction: Instruction) -> Bool {
     answers == .teacher || instruction.reference == nil
+  }
+
+  /// The teacher's requests for the answers to these instructions, if its lists are complete.
+  func requests(toAnswer instructions: [Instruction], under method: Method) -> Int {
+    method.answerGroups(of: instructions.lazy.filter(asksTeacher)).count
   }
 }

@@ -22,8 +22,10 @@ extension Preparation {
     -> RequestPlan?
   {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
-    let requests = try requestsForTraining(
+    let available = try requestsForTraining(
       of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
+    let requests =
+      try available - min(available / 4, requestsForCheckingLists(of: pool, within: available))
     let (first, later) = divide(requests, among: pool)
     if first.count < pool.count {
       log.notice(
@@ -36,6 +38,29 @@ extension Preparation {
     }
     pool = Pools(imported: first).cache
     return later
+  }
+
+  /// The single answers to questions that a list answers, too: those of the `ListTrial`, and those
+  /// that a preview has paid for.
+  private func requestsForCheckingLists(of pool: [Instruction], within requests: Int) throws -> Int
+  {
+    let method = settings.method
+    guard method.usesAnswerLists else { return 0 }
+    let asked = pool.filter(settings.asksTeacher)
+    let lists = method.questionLists(of: asked).count
+    let writesLists = asked.count < requests && pool.contains(where: \.suitsAnswerList)
+    guard lists > 0 || writesLists else {
+      log.notice(
+        """
+        none of the instructions can be answered in a list, so each takes a request. \
+        `--set method.answers_per_request=1` gives the request limit and the epochs that suit that
+        """)
+      return 0
+    }
+    // A run with only images has kept requests back for a preview.
+    if settings.previewAnswers > 0 { return method.requestsForListTrial }
+    let answered = try store.ledger.totals()[.teacher]?.answers ?? 0
+    return method.requestsForListTrial + min(answered, lists, InputTrial.images)
   }
 
   /// Says how the later iterations select their training data, or that `selection` has no effect.
@@ -79,7 +104,8 @@ extension Preparation {
     let first = firstInstructions ?? generated?.asked ?? 0
     // One preview is planned for. Those with other options have used requests for nothing.
     let answered = try store.ledger.totals()[.teacher]?.answers ?? 0
-    let wasted = try store.hasFixedInputs() ? 0 : max(0, answered - first - InputTrial.images)
+    let previewed = InputTrial.images + (settings.method.writesAnswers ? 1 : 0)
+    let wasted = try store.hasFixedInputs() ? 0 : max(0, answered - first - previewed)
     let reserved = settings.spareTeacherRequests + settings.previewAnswers
     let left = limit - reserved - wasted - first - evaluated
     let method = settings.method
@@ -95,7 +121,7 @@ extension Preparation {
 
   /// A random sample of the images, in their order, whose first instructions and answers take one
   /// iteration's share of the limit. They take at most a third if the augmentor can write the
-  /// others in lists, which needs fewer requests.
+  /// others in lists, which needs fewer requests, and a fifth if those include the answers.
   ///
   /// - Parameter evaluated: the items of the evaluation sets.
   func imagesWithinLimit(_ names: [String], perImage: Int, evaluated: Int) -> [String] {
@@ -104,7 +130,8 @@ extension Preparation {
       settings.spareTeacherRequests + settings.previewAnswers
       + settings.method.requestsReservedForJudge
     let left = limit - reserved - evaluated
-    let sharesMin = settings.method.instructionsPerRequest > 1 ? 3 : 1
+    let method = settings.method
+    let sharesMin = method.writesAnswers ? 5 : method.instructionsPerRequest > 1 ? 3 : 1
     let share = left / max(sharesMin, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }

@@ -16,8 +16,6 @@ struct VerdictJudge {
   struct Reserve: Codable {
     /// The requests that training data may not use.
     var requests = 0
-    /// The job indices of the first pool's instructions that are not answered for that reason.
-    var unanswered: Set<Int> = []
     /// Nil if the judge has not been tested.
     var trial: JudgeTrialResult?
   }
@@ -41,7 +39,7 @@ struct VerdictJudge {
 
   /// Keeps requests back if the first evaluation shows that many answers will need the judge, and
   /// the judge passes its trial. For a few answers, the limit's spare requests are enough.
-  func reserveRequests(before pools: Pools) async throws {
+  func reserveRequests() async throws {
     guard let plan = data.plan.requests, inputs.settings.method.scores != .agreement else { return }
     let _: Reserve = try await run.once(RunPhase.judging(0).name) {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
@@ -61,10 +59,6 @@ struct VerdictJudge {
             "\(needy.count) of the \(rows.count) validation questions need the judge, so the "
               + "verdict takes up to \(reserve.requests) requests of the limit"))
       }
-      let excess = try reserve.requests - (data.allowance.unplanned(after: 1, pools) ?? 0)
-      var random = SeededRandom(seed: method.seed, "unanswered for the verdict")
-      let paid = pools.tuning.filter(inputs.settings.asksTeacher).map(\.id.jobIndex)
-      reserve.unanswered = Set(random.shuffled(paid).prefix(max(0, min(excess, paid.count / 2))))
       return reserve
     }
   }

@@ -37,11 +37,16 @@ extension CompetitiveRecipe {
       }
       sample = distinct.prefix(InputTrial.images).map { .given($0) }
     }
+    // Placeholders are no examples for a list.
+    var pools = Pools()
+    pools.refresh(withNumbered: pool)
+    let lists = folder == nil ? planned.firstPoolLists(settings.method, pools) : []
     return RecipePlan(
       pool: imported, file: folder == nil ? settings.data.instructions : settings.data.images,
       firstIteration: pool, addsToFirstIteration: planned.firstPoolRequests > 0,
-      firstInstructionCount: firstInstructions, sample: .instructions(sample),
-      forecast: forecast.phases, requests: forecast.requests)
+      firstInstructionCount: firstInstructions,
+      sample: .instructions(sample, list: lists.first(where: \.includesAnswers)),
+      forecast: forecast.phases, requests: forecast.requests, lists: forecast.lists)
   }
 
   /// The teacher has not written its instructions yet, so placeholders are planned with instead.

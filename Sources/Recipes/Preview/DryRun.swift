@@ -103,7 +103,8 @@ package final class DryRun: Sendable {
     let inputs = try RunInputs(quiet)
     return switch plan.sample {
     case .images(let split): .images(ImageSample(split, inputs))
-    case .instructions(let sources): .instructions(try InstructionSample(sources, inputs))
+    case .instructions(let sources, let list):
+      .instructions(try InstructionSample(sources, list: list, inputs))
     }
   }
 
@@ -189,7 +190,8 @@ package final class DryRun: Sendable {
     guard settings.classifier == nil, settings.method.iterations > 0 else { return nil }
     // The number of samples does not depend on the answers.
     let samples = groupByImage(
-      plan.firstIteration.map { AnsweredInstruction($0, answer: "?") }, turnsMax: Method.turnsMax,
+      plan.firstIteration.map { AnsweredInstruction($0, answer: "?") },
+      turnsMax: settings.method.turnsMax,
       iteration: 1, seeds: Seeds(run: settings.method.seed)
     ).count
     let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)

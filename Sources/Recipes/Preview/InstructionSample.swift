@@ -40,15 +40,19 @@ package struct InstructionSample: Sendable {
   /// A run that has started has planned its requests, and may have none left for the sample.
   package let hasStarted: Bool
   package let budget: Budget
+  private let list: AugmentorRequest?
   private let inputs: RunInputs
 
-  init(_ sources: [Source], _ inputs: RunInputs) throws {
+  init(_ sources: [Source], list: AugmentorRequest?, _ inputs: RunInputs) throws {
+    self.list = list
     let files = inputs.preparation.fileDigests
     self.inputs = inputs
     items = sources.map { Item(source: $0, images: $0.images.map(files.inputImage)) }
     hasStarted = try inputs.store.hasStarted()
     budget = Budget(inputs.settings, store: inputs.store)
   }
+
+  package var hasList: Bool { list != nil }
 
   /// Has the teacher answer an item's instruction, which it may first have to write.
   package func example(of item: Item, from teacher: any Backend) async throws -> Example {
@@ -67,6 +71,32 @@ package struct InstructionSample: Sendable {
       example.problem = unusable.reason
     }
     return example
+  }
+
+  /// Has the teacher write the run's first list of instructions with answers; empty if the run has
+  /// no such lists.
+  package func listedExamples(from teacher: any Backend) async throws -> [Example] {
+    guard let list else { return [] }
+    let images = list.images.map(inputs.preparation.fileDigests.inputImage)
+    let request = inputs.requests.newInstructions(list, iteration: 0)
+    let reply: GenerationResult
+    do {
+      reply = try await ask(teacher, request, Item(source: .given(list.sources[0]), images: images))
+    } catch let unusable as Unusable {
+      return [Example(images: images, problem: "no list: " + unusable.reason)]
+    }
+    let written = zip(list.sources, list.proposals(in: reply)).compactMap {
+      source, proposal -> Example? in
+      guard let text = proposal.reply, !text.isEmpty else { return nil }
+      let instruction = Instruction(
+        id: InstructionID(0), images: list.images, text: text, type: source.type,
+        lineage: .augmented(from: source.id, iteration: 0))
+      let problem = proposal.answer == nil ? "no answer in the list, so it is asked singly" : nil
+      return Example(
+        images: images, instruction: instruction, answer: proposal.answer, problem: problem)
+    }
+    let problem = "the reply is no list of questions and answers: " + excerpt(reply.text)
+    return written.isEmpty ? [Example(images: images, problem: problem)] : written
   }
 
   private struct Unusable: Error { let reason: String }

@@ -17,7 +17,8 @@ package struct RecipePlan: Sendable {
   /// What a preview asks the teacher about.
   enum Sample: Sendable {
     case images(TaskSplit)
-    case instructions([InstructionSample.Source])
+    /// `list` is the run's first request for instructions with their answers.
+    case instructions([InstructionSample.Source], list: AugmentorRequest?)
   }
 
   /// The training data as the instructions that a vision-language student would read.
@@ -36,6 +37,8 @@ package struct RecipePlan: Sendable {
   package var forecast: [PhaseForecast]?
   /// The most requests to each model, apart from retries.
   package var requests: [ModelRole: Int]
+  /// Those of them that have several answers; nil if there are none.
+  package var lists: AnswerListForecast?
   /// The words before the number of requests, and a sentence to follow their cost.
   package var requestsLead = "The run sends the teacher up to"
   package var remark: String?

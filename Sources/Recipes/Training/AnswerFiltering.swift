@@ -102,7 +102,7 @@ struct AnswerFiltering {
 }
 
 /// The start of a text on one line, for a message.
-private func excerpt(_ text: String) -> String {
+func excerpt(_ text: String) -> String {
   let start = text.unicodeScalars.prefix(100).map { $0.value < 0x20 ? " " : String($0) }.joined()
   return start.utf8.count < text.utf8.count ? start + "…" : start
 }

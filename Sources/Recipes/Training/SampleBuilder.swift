@@ -67,7 +67,7 @@ struct SampleBuilder: Sendable {
   /// Groups answers by their image (eq. 1).
   func drafts(of answers: [AnsweredInstruction], iteration: Int) -> [Draft] {
     let groups = groupByImage(
-      answers, turnsMax: Method.turnsMax, iteration: iteration, seeds: seeds)
+      answers, turnsMax: settings.method.turnsMax, iteration: iteration, seeds: seeds)
     return groups.map { group in
       Draft(
         turns: group.turns, kind: .independentTurns(group.placement), file: AnswerFiltering.source)

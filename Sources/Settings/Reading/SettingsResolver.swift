@@ -161,6 +161,7 @@ struct SettingsResolver {
     } else if let preset = context.givenValues["method.preset"]?.base as? MethodPreset {
       context.settings.method.preset = preset
     }
+    context.settings.method.hasOwnAugmentor = given.contains(section: "models.augmentor")
     for role in ModelRole.allCases where given.contains(section: "models.\(role.rawValue)") {
       let endpointKey = "models.\(role.rawValue).endpoint"
       if role == .student { continue }

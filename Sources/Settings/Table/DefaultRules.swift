@@ -115,7 +115,24 @@ extension DefaultValue<TaskSettings.Resolution> {
 // MARK: - Method
 
 extension DefaultValue<Int> {
-  private static let requestsForInstructions = 2_000
+  private static let requestsForSingleAnswers = 2_000
+  /// A list costs about four times as much as a single answer, and about half of these requests are
+  /// lists. So both limits cost about the same.
+  private static let requestsForAnswerLists = 900
+
+  /// The user's own wording must not be replaced by the built-in prompt for lists, and an answer in
+  /// a list has no logprobs of its own.
+  static let answersPerRequest = derived(
+    """
+    15; 1 with the preset small-teacher, with \(key: "filters.confidence"), or with your own \
+    prompts for the augmentor but no pair_list.txt
+    """
+  ) { context in
+    let needsSingleAnswers =
+      context.settings.method.preset == .smallTeacher || context.isGiven("filters.confidence")
+      || context.settings.hasAugmentorPromptWithoutAnswers
+    return needsSingleAnswers ? 1 : 15
+  }
 
   static let instructionsPerImage = derived("3 without \(key: "data.instructions")") { context in
     context.isGiven("data.instructions") ? nil : 3
@@ -124,11 +141,14 @@ extension DefaultValue<Int> {
   static let requestLimit = derived(
     """
     \(TaskSettings.defaultMaxTeacherRequests) with \(key: "task.prompt"), otherwise \
-    \(requestsForInstructions); none for `comd label`
+    \(requestsForAnswerLists), or \(requestsForSingleAnswers) if \
+    \(key: "method.answers_per_request") is 1; none for `comd label`
     """
   ) { context in
-    context.environment.requestLimit
-      ?? (context.isTask ? TaskSettings.defaultMaxTeacherRequests : requestsForInstructions)
+    if let limit = context.environment.requestLimit { return limit }
+    if context.isTask { return TaskSettings.defaultMaxTeacherRequests }
+    return context.settings.method.usesAnswerLists
+      ? requestsForAnswerLists : requestsForSingleAnswers
   }
 
   /// Without a prompt, one iteration is plain distillation. At the same number of requests, more
@@ -186,21 +206,32 @@ extension DefaultValue<ScoreSource> {
 extension DefaultValue<Int> {
   private static let taskSteps = 150
 
+  /// With lists, a sample has about four times as many answers.
   static let batchSize = chosen(
-    "8 for a task; otherwise 4 under a limit below \(Thresholds.manyRequests) requests, or else 16"
-  ) { $0.isTask ? 8 : $0.hasFewAnswers ? 4 : 16 }
+    """
+    8 for a task; otherwise 16, but under a limit below \(Thresholds.manyRequests) requests 2 with \
+    lists of answers, and 4 without
+    """
+  ) { context in
+    guard context.hasFewAnswers else { return context.isTask ? 8 : 16 }
+    return context.settings.method.usesAnswerLists ? 2 : 4
+  }
 
   static let virtualRanks = chosen(
     "4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16"
   ) { $0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16 }
 
-  /// In several iterations, the student sees the earlier answers again anyway.
+  /// In several iterations, the student sees the earlier answers again anyway. With lists, one
+  /// epoch has more tokens than two have without.
   static let epochs = chosen(
     """
-    2 for one iteration on instructions under a limit below \(Thresholds.manyRequests) requests, \
-    otherwise 1
+    2 for one iteration on instructions without lists of answers, under a limit below \
+    \(Thresholds.manyRequests) requests; otherwise 1
     """
-  ) { $0.hasFewAnswers && $0.settings.method.iterations == 1 ? 2 : 1 }
+  ) { context in
+    let method = context.settings.method
+    return context.hasFewAnswers && method.iterations == 1 && !method.usesAnswerLists ? 2 : 1
+  }
 
   static let fineTuningSteps = chosen(
     """

@@ -130,9 +130,9 @@ public struct SettingsTable: Sendable {
     "prompts", .path, in: .prompts, for: [.instructions], pin: .fileName,
     help: """
       A folder of files that override the built-in prompts: judge.txt, preference.txt, \
-      augmentor.txt, augmentor_list.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In \
-      the first five, {image} marks the image's position. Put static text first: it is served from \
-      the prefix cache.
+      augmentor.txt, augmentor_list.txt, pair_list.txt, answer_list.txt, bootstrap.txt, \
+      system.txt, captions.txt, tasks.txt. In the first seven, {image} marks the image's position. \
+      Put static text first: it is served from the prefix cache.
       """)
   public let benchmarks = Setting(
     "evaluate", ValueType.benchmark.list(allowed: "a list of mappings"), in: .member(\.evaluate),
@@ -196,6 +196,14 @@ public struct SettingsTable: Sendable {
       `paper` has the method and the hyperparameters of the paper, which are meant for a 7B \
       student, and no request limit. `small-teacher` has prompts for a teacher of under a billion \
       parameters.
+      """)
+  public let answersPerRequest = Setting(
+    "method.answers_per_request", .integer(1...50), in: .member(\.method.answersPerRequest),
+    for: [.instructions], default: .answersPerRequest, paper: 1,
+    help: """
+      How many questions about one image the teacher writes and answers in one reply. Your own \
+      questions about one image are answered together, too. With 1, each answer has a request to \
+      itself.
       """)
   public let maxTeacherRequests = Setting(
     "method.max_teacher_requests", .requestLimit, in: .requestLimit, default: .requestLimit,

@@ -10,6 +10,13 @@ extension Job {
     return parts.map { if case .text(let text) = $0 { text } else { "" } }.joined()
   }
 
+  /// The lines of the prompt's numbered list, without their numbers.
+  var listItems: [String] {
+    text.matches(of: /(?m)\b\d+\. (.*)$/).map { String($0.1) }
+  }
+
+  var asksForPairs: Bool { text.contains(#""Answer:""#) }
+
   /// What competent models would reply. It depends only on the request, as a worker's reply does.
   ///
   /// The teacher's answers name their image, a third of the student's do, and the judge rewards
@@ -59,6 +66,15 @@ extension Job {
     let words = (0..<2).map { _ in madeUpWord("word", random.below(100_000)) }
       .joined(separator: " ")
     if role == .judge { return fairScores.description }
+    if asksForPairs || text.contains("the answer to each") {
+      let items = listItems.indices.map { index in
+        let word = madeUpWord("word", random.below(100_000))
+        // A fifth of the answers are too long for a list.
+        let answer = random.below(5) == 0 ? "LONG" : "\(imageName) \(word)"
+        return "\(index + 1). " + (asksForPairs ? "What \(word)? Answer: " : "") + answer
+      }
+      return items.joined(separator: "\n")
+    }
     if text.contains("yes or no") { return random.below(2) == 0 ? "yes" : "no" }
     if role == .augmentor, text.contains("numbered list") {
       let sources = text.split(separator: "\n").count { $0.first?.isNumber == true }
@@ -81,7 +97,7 @@ extension Digest {
 }
 
 /// A word without digits, which would be read as numbers.
-private func madeUpWord(_ stem: String, _ number: some BinaryInteger) -> String {
+func madeUpWord(_ stem: String, _ number: some BinaryInteger) -> String {
   let letters = Array("bcfhjkmpqz")
   return stem + String(number).compactMap(\.wholeNumberValue).map { letters[$0] }
 }

@@ -18,23 +18,27 @@ final class TinyInputs: Sendable {
   /// Inputs for competitive distillation.
   ///
   /// - Parameters:
+  ///   - perImage: how many of the instructions share an image.
   ///   - unusedImages: how many further images the folder has.
   ///   - hasJudge: whether the judge is a model of its own.
   ///   - data: further keys of that section, each followed by a comma.
   ///   - method: the keys of that section.
   ///   - extra: further sections. `benchmark.jsonl` and `captions.json` may be named.
   convenience init(
-    instructions: Int, unusedImages: Int = 0, hasJudge: Bool = false, data: String = "",
+    instructions: Int, perImage: Int = 1, unusedImages: Int = 0, hasJudge: Bool = false,
+    data: String = "",
     method: String = "iterations: 1", extra: String = ""
   ) throws {
     try self.init(
-      images: instructions + unusedImages, student: Self.vlm, hasJudge: hasJudge,
+      images: instructions / perImage + unusedImages, student: Self.vlm, hasJudge: hasJudge,
       """
       data: { \(data) instructions: own.json, images: own }
-      method: { \(Self.withoutDefaultLimit(method)) }
+      method: { \(Self.withTestDefaults(method)) }
       \(extra)
       """)
-    let records = (0..<instructions).map { ["image": "\($0).png", "question": "question \($0)"] }
+    let records = (0..<instructions).map {
+      ["image": "\($0 / perImage).png", "question": "question \($0)"]
+    }
     try JSONEncoder().encode(records).write(to: URL(filePath: folder + "/own.json"))
   }
 
@@ -46,7 +50,7 @@ final class TinyInputs: Sendable {
       images: images, student: Self.vlm,
       """
       data: { instructions: written.json, images: own, instructions_per_image: \(perImage) }
-      method: { \(Self.withoutDefaultLimit(method)) }
+      method: { \(Self.withTestDefaults(method)) }
       """)
   }
 
@@ -70,9 +74,10 @@ final class TinyInputs: Sendable {
       """)
   }
 
-  /// A test of instructions has no request limit, unless it sets one.
-  private static func withoutDefaultLimit(_ method: String) -> String {
-    method.contains("max_teacher_requests") ? method : "max_teacher_requests: none, " + method
+  /// A test of instructions has no request limit and no lists of answers, unless it sets them.
+  private static func withTestDefaults(_ method: String) -> String {
+    let defaults = ["max_teacher_requests": "none", "answers_per_request": "1"]
+    return defaults.filter { !method.contains($0.key) }.map { "\($0): \($1), " }.joined() + method
   }
 
   private static let vlm = "{ path: student, chat_template: plain }"

@@ -19,6 +19,19 @@ extension RunStore {
     try read { try $0.instructions(with: "tuning", iteration) }
   }
 
+  /// The teacher's answers that have come in lists.
+  public func listedAnswers() throws(StoreError) -> [InstructionID: String] {
+    try read { db in
+      let answers = try db.listedAnswers().map { (InstructionID($0.key), $0.value) }
+      return Dictionary(uniqueKeysWithValues: answers)
+    }
+  }
+
+  /// Nil if the instruction has no answer from a list.
+  public func listedAnswer(to instruction: InstructionID) throws(StoreError) -> String? {
+    try read { try $0.listedAnswers(among: "\(instruction.number)")[instruction.number] }
+  }
+
   /// A task's training images of all iterations up to this one, in the order of their numbers.
   public func trainingImages(upTo iteration: Int = .max) throws(StoreError) -> [TrainingImage] {
     try read { try $0.trainingImages(where: "iteration <= ?", iteration) }
@@ -143,7 +156,17 @@ extension Database {
       "SELECT instruction, reference FROM instruction_details WHERE reference NOT NULL \(chosen)"
     ) { (try $0.ordinal(0), try $0.text(1)) }
     return try answers(in: .teacherAnswers, among: ids)
+      .merging(listedAnswers(among: ids)) { single, _ in single }
       .merging(references) { teacher, _ in teacher }
+  }
+
+  /// - Parameter ids: as for `answers`.
+  func listedAnswers(among ids: String? = nil) throws -> [Int64: String] {
+    let chosen = ids.map { "WHERE instruction IN (\($0))" } ?? ""
+    let found = try rows("SELECT instruction, text FROM listed_answers \(chosen)") {
+      (try $0.ordinal(0), try $0.text(1))
+    }
+    return Dictionary(found) { first, _ in first }
   }
 
   /// The texts of an array's results, by instruction.

@@ -6,6 +6,8 @@ public import ComdTasks
 public enum Record: Hashable, Sendable {
   /// New instructions, which enter the cache pool and the tuning pool of `iteration`.
   case instructions([Instruction], iteration: Int)
+  /// The teacher's answer to an instruction, from a reply that has several.
+  case listedAnswer(to: InstructionID, String)
   case trainingImages([TrainingImage])
   case assessment(of: InstructionID, iteration: Int, Assessment)
   /// `number` distinguishes an iteration's proposals from the same source.
@@ -54,6 +56,8 @@ private struct RecordWriter {
     switch record {
     case .instructions(let instructions, let iteration):
       for instruction in instructions { try write(instruction, iteration: iteration) }
+    case .listedAnswer(let instruction, let text):
+      try insert(into: "listed_answers", [instruction.number, text])
     case .trainingImages(let images):
       for image in images {
         try insert(

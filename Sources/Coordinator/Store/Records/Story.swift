@@ -64,9 +64,10 @@ extension Database {
   fileprivate func story(of id: Int64) throws -> InstructionHistory? {
     guard let instruction = try instructions(with: "id", id).first else { return nil }
     let teacher = try result(of: JobArray.teacherAnswers[instruction.id.jobIndex])
+    let listed = try listedAnswers(among: "\(id)")[id]
     var story = InstructionHistory(
       id: id, question: instruction.text, task: instruction.type.name, images: instruction.images,
-      ancestors: [], teacher: teacher?.text, iterations: [])
+      ancestors: [], teacher: teacher?.text ?? listed, iterations: [])
     story.teacherLogprobs = teacher?.logprobs ?? []
     story.reference = instruction.reference
     if instruction.transcript != instruction.text { story.prompt = instruction.transcript }

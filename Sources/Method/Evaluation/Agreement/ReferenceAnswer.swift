@@ -57,6 +57,9 @@ public struct ReferenceAnswer: Sendable {
       || question.kind != .polar && reply.phrases(for: question)?.isElaborated == false
   }
 
+  /// Nil unless its answer is a yes or a no.
+  public var isYes: Bool? { reply.polarity(for: question) }
+
   /// Compares another reply with this one. An empty reply or a refusal is `different`.
   public func match(_ answer: String) -> AnswerMatch {
     if trimmed(answer) == trimmed(text) { return .same }
