@@ -13,6 +13,7 @@ import argparse
 import datetime
 import json
 import pathlib
+import resource
 
 import benchmarks
 import summary
@@ -22,7 +23,9 @@ import workbench
 # What each arm adds to the command line.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
 # tokens as the two epochs of plain distillation.
-# Plain distillation is the default. The others are given the resolution that it measures.
+# Lists are the default, and plain distillation was that of 3.0. The others are given the resolution
+# that both measure.
+ONE_ANSWER = ["--set=method.answers_per_request=1"]
 ONE_TILE = ["--resolution", workbench.RESOLUTION]
 # The paper's method gets the limit and the fine-tuning of the loop, instead of those of its preset.
 LOOP_FINE_TUNING = {
@@ -41,13 +44,14 @@ def fine_tuning(settings):
 
 LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
-    "plain": [],
-    "loop": [*ONE_TILE, "--iterations", 3],
+    "lists": [],
+    "plain": ONE_ANSWER,
+    "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
 SEEDS = {
-    "annotated": {"loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
-    "indoor": {"loop": [1], "plain": [1]},
+    "annotated": {"lists": [1, 2], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
+    "indoor": {"lists": [1], "loop": [1], "plain": [1]},
 }
 
 
@@ -65,10 +69,16 @@ def train(bench, key, name, student=None):
     if student:
         options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
         options += ["--resolution", "auto", "--set=method.scores=agreement"]
+    elif key.get("questions") == "development":
+        # It saves measuring the resolution again in each trial.
+        options = options if options[:2] == ONE_TILE else [*ONE_TILE, *options]
+    if "limit" in key:
+        options = [*options, "--max-teacher-requests", key["limit"]]
     instructions = bench.work / "starting-questions.json"
-    bench.write_instructions(instructions, bench.benchmark.starting_questions)
+    if not instructions.exists():
+        bench.write_instructions(instructions, bench.benchmark.starting_questions)
     options = [
-        *("--teacher", workbench.URL, "--images", bench.images, "--instructions", instructions),
+        *("--teacher", bench.url, "--images", bench.images, "--instructions", instructions),
         *("--seed", key["seed"], *options, *fine_tuning(key["finetune"])),
     ]
     return json.loads((bench.run(name, *options) / "report.json").read_text())
@@ -85,8 +95,8 @@ def costs(report):
     }
 
 
-def grades(bench, student, questions, name):
-    answers = bench.grade(student, questions, name)
+def grades(bench, student, questions, name, shown=None):
+    answers = bench.grade(student, questions, name, shown)
     return {
         "accuracy": workbench.accuracy(answers),
         "by_family": workbench.accuracy_by_family(answers),
@@ -97,12 +107,21 @@ def grades(bench, student, questions, name):
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
     report = train(bench, key, run_name(key))
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
     verdict = report["instruction_verdict"]
     line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
+    # The first two fields are the user and the system time.
+    line["cpu_minutes"] = round((sum(after[:2]) - sum(before[:2])) / 60, 1)
+    line["teacher"] = bench.usage(run_name(key))
     line["text_only"] = text_only.grades(bench, bench.work / run_name(key), questions)
     student = bench.work / run_name(key) / "student"
-    return line | grades(bench, student, questions, f"{run_name(key)}-{key['questions']}")
+    name = f"{run_name(key)}-{key['questions']}"
+    if key["questions"] == "test":
+        shown = workbench.other_images(questions)
+        line["control"] = grades(bench, student, questions, name + "-control", shown)
+    return line | grades(bench, student, questions, name)
 
 
 def require_frozen_questions(benchmark):
@@ -129,6 +148,7 @@ def parse_arguments():
     parser.add_argument(
         "--finetune", type=json.loads, default={}, help="other settings for fine-tuning, as JSON"
     )
+    parser.add_argument("--limit", type=int, help="another limit on requests")
     parser.add_argument("--results", type=pathlib.Path, default=workbench.HERE / "results.jsonl")
     return parser.parse_args()
 
@@ -141,24 +161,29 @@ def main():
     datasets = sorted(folder.resolve().name for folder in arguments.folders)
     scope = {"datasets": datasets, "questions": arguments.questions}
 
-    def recorded(key):
+    def recorded():
         lines = benchmarks.read_lines(arguments.results) if arguments.results.exists() else []
-        return [line for line in lines if line | key == line]
+        return [line for line in lines if line | scope == line]
 
+    variant = {"finetune": arguments.finetune}
+    if arguments.images != benchmarks.TRAINING_IMAGES:
+        variant["images"] = arguments.images
+    if arguments.limit:
+        variant["limit"] = arguments.limit
     seeds = SEEDS[arguments.benchmark]
-    runs = [{"arm": "untrained", "seed": None, "finetune": {}}]
+    runs = [] if arguments.arms else [{"arm": "untrained", "seed": None, "finetune": {}}]
     for arm in arguments.arms or seeds:
         for seed in arguments.seeds or seeds.get(arm, [1]):
-            runs.append({"arm": arm, "seed": seed, "finetune": arguments.finetune})
+            runs.append({"arm": arm, "seed": seed} | variant)
     for run in runs:
         key = scope | run
-        if not recorded(key):
+        if run_name(key) not in map(run_name, recorded()):
             line = key | measure(bench, key, questions)
             workbench.write_lines(arguments.results, [line], mode="a")
 
-    print(summary.text(recorded(scope), [question.image for question in questions]))
+    print(summary.text(recorded(), [question.image for question in questions]))
     plot = bench.work / f"{arguments.questions}.svg"
-    summary.plot(recorded(scope), plot)
+    summary.plot(recorded(), plot)
     print(f"plot: {plot}")
 
 

@@ -46,7 +46,7 @@ class Trials:
         instructions = self.bench.write_instructions(work / f"{name}.json", questions, True)
         settings = {
             "models": {
-                "teacher": {"endpoint": workbench.URL, "model": "stand-in"},
+                "teacher": {"endpoint": self.bench.url, "model": "stand-in"},
                 "student": {"path": str(student), "resolution": "original"},
             },
             "data": {
@@ -57,6 +57,7 @@ class Trials:
             "method": {
                 "iterations": 1,
                 "answers": "references",
+                "answers_per_request": 1,
                 "scores": "agreement",
                 "max_teacher_requests": "none",
             },

@@ -5,10 +5,14 @@ import random
 import statistics
 
 RESAMPLES = 4000
+# What an image and an output token cost, in input tokens.
+IMAGE_COST = 400
+OUTPUT_COST = 4
 
 
 def name(line):
     settings = [f"{key} {value}" for key, value in line["finetune"].items()]
+    settings += [f"{key} {line[key]}" for key in ("images", "limit") if key in line]
     return " ".join([line["arm"], *settings])
 
 
@@ -56,16 +60,33 @@ def text_only_cells(line, images):
     return [accuracy, f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"]
 
 
+def control_cell(line, images):
+    """The student's paired gain over itself with another image from the same dataset."""
+    if "control" not in line:
+        return ""
+    pairs = [(line["correct"], line["control"]["correct"])]
+    gain, lower, upper = (100 * value for value in paired_difference(pairs, images))
+    return f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"
+
+
+def teacher_cost(usage):
+    """In input tokens."""
+    images, output = IMAGE_COST * usage["images"], OUTPUT_COST * usage["output_tokens"]
+    return images + usage["input_tokens"] + output
+
+
 def row(line, images):
     cells = [name(line), line["seed"] or "", accuracy_with_interval(line, images)]
     if "verdict" not in line:
-        return cells + [""] * 7
-    cells += text_only_cells(line, images)
+        return cells + [""] * 10
+    cells += [*text_only_cells(line, images), control_cell(line, images)]
     value, lower, upper = (
         100 * line["verdict"]["after"][key] for key in ("value", "lower", "upper")
     )
     cells += [f"{value:.0f} ({lower:.0f} to {upper:.0f})", sum(line["requests"].values())]
-    return cells + [line[key] for key in ("training_answers", "training_tokens", "minutes")]
+    cells.append(teacher_cost(line["teacher"]) if "teacher" in line else "")
+    keys = ("training_answers", "training_tokens", "minutes", "cpu_minutes")
+    return cells + [line.get(key, "") for key in keys]
 
 
 def comparisons(lines, images):
@@ -84,8 +105,9 @@ def comparisons(lines, images):
 
 
 def text(lines, images):
-    header = ["arm", "seed", "accuracy (%)", "text only (%)", "gain over text only", "verdict (%)"]
-    header += ["requests", "training answers", "training tokens", "minutes"]
+    header = ["arm", "seed", "accuracy (%)", "text only (%)", "gain over text only"]
+    header += ["gain over control", "verdict (%)", "requests", "teacher's cost", "training answers"]
+    header += ["training tokens", "minutes", "CPU minutes"]
     by_arm = sorted(lines, key=lambda line: ("verdict" in line, name(line), line["seed"]))
     rows = [header, ["---"] * len(header), *(row(line, images) for line in by_arm)]
     table = ["| " + " | ".join(map(str, cells)) + " |" for cells in rows]

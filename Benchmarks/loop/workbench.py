@@ -2,9 +2,11 @@
 
 import collections
 import contextlib
+import itertools
 import json
 import os
 import pathlib
+import random
 import shutil
 import statistics
 import subprocess
@@ -12,6 +14,7 @@ import threading
 from typing import NamedTuple
 
 import benchmarks
+import list_stand_in
 import stand_in
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -19,7 +22,6 @@ TOP = HERE.parent.parent
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 RESOLUTION = 512  # one tile
 PORT = 8106  # fixed, so that an interrupted run can resume
-URL = f"http://127.0.0.1:{PORT}/v1"
 SCIENCEQA_QUESTIONS = 300
 NUMBER_WORDS = ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
 
@@ -62,6 +64,34 @@ def accuracy_by_family(answers):
     return {family: accuracy(group) for family, group in sorted(groups.items())}
 
 
+def dataset(image):
+    return image.partition("/")[0]
+
+
+def other_images(questions):
+    """For each image of the questions, a random other one of them from the same dataset."""
+    by_dataset = collections.defaultdict(list)
+    for image in dict.fromkeys(question.image for question in questions):
+        by_dataset[dataset(image)].append(image)
+    others = {}
+    for images in by_dataset.values():
+        random.Random("control").shuffle(images)
+        others |= dict(zip(images, images[1:] + images[:1], strict=True))
+    return others
+
+
+def spare_images(benchmark):
+    """The images that are neither for training nor in a question, from each dataset in turn."""
+    questions = benchmark.development_questions + benchmark.test_questions
+    used = {*benchmark.training_images, *(question.image for question in questions)}
+    by_dataset = collections.defaultdict(list)
+    for name in benchmark.images:
+        if name not in used and "train" in pathlib.PurePath(name).parts:
+            by_dataset[dataset(name)].append(name)
+    in_turn = itertools.zip_longest(*by_dataset.values())
+    return [name for names in in_turn for name in names if name]
+
+
 def write_lines(path, records, mode="w"):
     with open(path, mode) as file:
         file.writelines(json.dumps(record) + "\n" for record in records)
@@ -72,6 +102,10 @@ def add_arguments(parser):
     parser.add_argument("folders", nargs="+", type=pathlib.Path, help="the benchmark's datasets")
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/loop")
+    parser.add_argument(
+        "--images", type=int, default=benchmarks.TRAINING_IMAGES, help="how many to train on"
+    )
+    parser.add_argument("--port", type=int, default=PORT, help="of the stand-in")
 
 
 class Workbench:
@@ -79,12 +113,21 @@ class Workbench:
         folders = [folder.resolve() for folder in arguments.folders]
         self.benchmark = benchmarks.BENCHMARKS[arguments.benchmark](folders)
         self.comd = arguments.comd
+        self.port = arguments.port
+        self.url = f"http://127.0.0.1:{self.port}/v1"
         self.work = arguments.work.resolve() / arguments.benchmark
         self.features = self.work / "features"
         self.features.mkdir(parents=True, exist_ok=True)
 
         # A run's folder of images has nothing but the training images.
         self.images = self.work / "images"
+        if added := arguments.images - benchmarks.TRAINING_IMAGES:
+            spare = spare_images(self.benchmark)
+            if not 0 < added <= len(spare):
+                most = benchmarks.TRAINING_IMAGES + len(spare)
+                raise SystemExit(f"--images takes {benchmarks.TRAINING_IMAGES} to {most}")
+            self.benchmark.training_images += spare[:added]
+            self.images = self.work / f"images-{arguments.images}"
         for name in self.benchmark.training_images:
             if not (self.images / name).exists():
                 (self.images / name).parent.mkdir(parents=True, exist_ok=True)
@@ -114,20 +157,33 @@ class Workbench:
         return path
 
     def run(self, name, *options):
-        """Calls `comd run` while the stand-in is served at URL, and returns the run's folder."""
+        """Calls `comd run` while the stand-in is served at `url`, and returns the run's folder."""
         folder = self.work / name
-        teacher = stand_in.StandIn(self.benchmark)
-        with stand_in.serving(teacher, PORT), self._sharing_features(folder):
-            self.call("run", "--dir", folder, *options)
+        teacher = list_stand_in.ListStandIn(self.benchmark)
+        try:
+            with stand_in.serving(teacher, self.port), self._sharing_features(folder):
+                self.call("run", "--dir", folder, *options)
+        finally:
+            write_lines(self.work / f"{name}.usage.jsonl", [teacher.usage], mode="a")
         return folder
 
-    def grade(self, student, questions, name):
-        """The student's answers to the questions. They are kept under `name`, and reused."""
+    def usage(self, name):
+        """The images and tokens that the stand-in has read and written for a run."""
+        starts = benchmarks.read_lines(self.work / f"{name}.usage.jsonl")
+        return dict(sum(map(collections.Counter, starts), collections.Counter()))
+
+    def grade(self, student, questions, name, shown=None):
+        """The student's answers to the questions. They are kept under `name`, and reused.
+
+        Args:
+            shown: the image that the student sees in place of each question's own.
+        """
+        shown = shown or {question.image: question.image for question in questions}
         folder = self.work / "answers" / name
         folder.mkdir(parents=True, exist_ok=True)
         records = [
             {
-                "image": str(self.benchmark.images[question.image]),
+                "image": str(self.benchmark.images[shown[question.image]]),
                 "question": question.text,
                 "answer": self.truth(question),
             }
