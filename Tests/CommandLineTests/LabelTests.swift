@@ -177,9 +177,9 @@ struct LabelTests {
   @Test("stops after its first sample if most of the teacher's answers are invalid")
   func unusableTeacher() async throws {
     let trial = try await TaskTrial(images: 300)
-    let server = try ScriptedServer { _, body in
-      let key = body.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
-      return .json(completion(key % 4 == 0 ? "no" : "I can't help with that."))
+    // A long run of refusals at the start would end the run in another way.
+    let server = try ScriptedServer { number, _ in
+      .json(completion(number < 4 || number % 8 == 0 ? "no" : "I can't help with that."))
     }
     defer { server.close() }
     let run = try await trial.label(
