@@ -87,7 +87,8 @@ struct InstructionForecast {
     method.maxTeacherRequests = plan.requests?.total
     // The paper's rule has no minimum, so assume one variant of each first instruction.
     if method.minNewInstructions == 0, plan.requests == nil { method.minNewInstructions = nil }
-    let (given, added) = (given, added)
+    let given = given
+    let added = added
     let firstRequests = given.answering + added.answering + (writesAnswers ? added.writing : 0)
     let counts = method.laterInstructions(
       after: first.count + added.instructions, requests: writesAnswers ? firstRequests : nil,
@@ -106,13 +107,16 @@ struct InstructionForecast {
   /// What the lists of answers take; nil if the run has none. A token is about four bytes of text.
   var lists: AnswerListForecast? {
     let suitable = first.filter(\.suitsAnswerList)
-    let (given, written) = (given, [added] + later)
+    let given = given
+    let written = [added] + later
     let pairs = written.map(\.listed).reduce(0, +)
     let pairLists = written.map(\.lists).reduce(0, +)
     guard given.lists + pairLists > 0, method.iterations > 0 else { return nil }
     let questionTokens = suitable.map(\.text.utf8.count).reduce(0, +) / max(1, suitable.count) / 4
-    // The wording of the prompt, an item's number, and a short answer with its label.
-    let (wording, number, answer) = (120, 3, 3)
+    // The tokens of the prompt's wording, of an item's number, and of a short labeled answer.
+    let wording = 120
+    let number = 3
+    let answer = 3
     let items = given.listed + pairs
     return AnswerListForecast(
       lists: given.lists + pairLists, answers: items,
@@ -144,7 +148,9 @@ struct InstructionForecast {
   var phases: [PhaseForecast] {
     let totals = totals
     let questions = benchmarkRequests + validationCount
-    let (given, added, later) = (given, added, later)
+    let given = given
+    let added = added
+    let later = later
     let checks = min(lists?.answers ?? 0, method.requestsForListTrial)
 
     // The instructions about one image form one sample, in which they share its tokens.
