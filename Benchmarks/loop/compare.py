@@ -13,7 +13,6 @@ import argparse
 import datetime
 import json
 import pathlib
-import resource
 
 import benchmarks
 import summary
@@ -86,34 +85,27 @@ def train(bench, key, name, student=None):
 
 def costs(report):
     times = [datetime.datetime.fromisoformat(phase["began"]) for phase in report["phases"]]
-    training = [cost for cost in report["costs"] if cost["phase"].startswith("tuning")]
     return {
         "requests": {usage["role"]: usage["requests"] for usage in report["tokens"]},
         "training_answers": report["iterations"][-1]["pools"]["cache"],
-        "training_tokens": sum(cost["models"]["student"]["tokens_read"] for cost in training),
+        "training_tokens": workbench.training_tokens(report),
         "minutes": round((times[-1] - times[0]).total_seconds() / 60, 1),
     }
 
 
 def grades(bench, student, questions, name, shown=None):
-    answers = bench.grade(student, questions, name, shown)
-    return {
-        "accuracy": workbench.accuracy(answers),
-        "by_family": workbench.accuracy_by_family(answers),
-        "correct": "".join(str(int(answer.is_correct)) for answer in answers),
-    }
+    return workbench.grades(bench.grade(student, questions, name, shown))
 
 
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    before = workbench.cpu_minutes()
     report = train(bench, key, run_name(key))
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    after = workbench.cpu_minutes()
     verdict = report["instruction_verdict"]
     line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
-    # The first two fields are the user and the system time.
-    line["cpu_minutes"] = round((sum(after[:2]) - sum(before[:2])) / 60, 1)
+    line["cpu_minutes"] = round(after - before, 1)
     line["teacher"] = bench.usage(run_name(key))
     line["text_only"] = text_only.grades(bench, bench.work / run_name(key), questions)
     student = bench.work / run_name(key) / "student"
@@ -181,10 +173,13 @@ def main():
             line = key | measure(bench, key, questions)
             workbench.write_lines(arguments.results, [line], mode="a")
 
-    print(summary.text(recorded(), [question.image for question in questions]))
-    plot = bench.work / f"{arguments.questions}.svg"
-    summary.plot(recorded(), plot)
-    print(f"plot: {plot}")
+    images = [question.image for question in questions]
+    print(summary.text(recorded(), images))
+    by_requests = bench.work / f"{arguments.questions}.svg"
+    by_answers = bench.work / f"{arguments.questions}-answers.svg"
+    summary.plot(recorded(), by_requests)
+    summary.plot_by_answers(recorded(), images, by_answers)
+    print(f"plots: {by_requests}, {by_answers}")
 
 
 if __name__ == "__main__":

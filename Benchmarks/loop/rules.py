@@ -14,7 +14,6 @@ Example:
 import argparse
 import collections
 import functools
-import json
 import random
 
 import workbench
@@ -40,42 +39,16 @@ class Trials:
         self.student = self.fine_tune(self.name, bench.untrained_student(), starting, learning_rate)
 
     def fine_tune(self, name, student, questions, learning_rate, batch_size=4, epochs=1):
-        work = self.bench.work
-        if (work / name / "student").exists():
-            return work / name / "student"
-        instructions = self.bench.write_instructions(work / f"{name}.json", questions, True)
+        path = self.bench.work / f"{name}.json"
+        instructions = self.bench.write_instructions(path, questions, self.bench.truth)
         settings = {
-            "models": {
-                "teacher": {"endpoint": self.bench.url, "model": "stand-in"},
-                "student": {"path": str(student), "resolution": "original"},
-            },
-            "data": {
-                "instructions": str(instructions),
-                "images": str(self.bench.images),
-                "validation_size": 0,
-            },
-            "method": {
-                "iterations": 1,
-                "answers": "references",
-                "answers_per_request": 1,
-                "scores": "agreement",
-                "max_teacher_requests": "none",
-            },
-            "max_new_tokens": {"answer": 12},
-            "finetune": {
-                "lora": {"r": 16},
-                "learning_rate": learning_rate,
-                "projector_learning_rate": learning_rate / 10,
-                "warmup_ratio": 0.05,
-                "batch_size": batch_size,
-                "virtual_ranks": 2,
-                "num_train_epochs": epochs,
-            },
+            "learning_rate": learning_rate,
+            "projector_learning_rate": learning_rate / 10,
+            "batch_size": batch_size,
+            "num_train_epochs": epochs,
         }
-        config = work / f"{name}.yaml"
-        config.write_text(json.dumps(settings))
-        self.bench.run(name, "--config", config, "--workers", 1)
-        return work / name / "student"
+        run = self.bench.fine_tune(name, student, instructions, settings, answers_per_request=1)
+        return run / "student"
 
     def write_about(self, image, sources, generator, asked=()):
         """A question about the image like each source, and other than those already asked."""

@@ -47,6 +47,12 @@ def accuracy_with_interval(line, images):
     return f"{100 * value:.1f} ({100 * lower:.1f} to {100 * upper:.1f})"
 
 
+def gain_cell(grades, baseline, images):
+    difference = paired_difference([(grades, baseline)], images)
+    gain, lower, upper = (100 * value for value in difference)
+    return f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"
+
+
 def text_only_cells(line, images):
     """The accuracy of the text-only baseline, and the student's paired gain over it."""
     if "text_only" not in line:
@@ -55,18 +61,14 @@ def text_only_cells(line, images):
     accuracy = f"{100 * baseline['accuracy']:.1f}"
     if "with_dataset" in baseline:
         accuracy += f" ({100 * baseline['with_dataset']:.1f} with the dataset)"
-    pairs = [(line["correct"], baseline["correct"])]
-    gain, lower, upper = (100 * value for value in paired_difference(pairs, images))
-    return [accuracy, f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"]
+    return [accuracy, gain_cell(line["correct"], baseline["correct"], images)]
 
 
 def control_cell(line, images):
     """The student's paired gain over itself with another image from the same dataset."""
     if "control" not in line:
         return ""
-    pairs = [(line["correct"], line["control"]["correct"])]
-    gain, lower, upper = (100 * value for value in paired_difference(pairs, images))
-    return f"{gain:+.1f} ({lower:+.1f} to {upper:+.1f})"
+    return gain_cell(line["correct"], line["control"]["correct"], images)
 
 
 def teacher_cost(usage):
@@ -135,5 +137,41 @@ def plot(lines, path):
     axes.set_xlabel("requests for training data, to a stand-in teacher")
     axes.set_ylabel("accuracy (%)")
     axes.set_title(f"Circles: {lines[0]['questions']} questions. Dotted: a run's validation set.")
+    axes.legend()
+    figure.savefig(path, metadata={"Creator": "Benchmarks/loop/compare.py", "Date": None})
+
+
+def plot_by_answers(lines, images, path):
+    """Plots the runs of plain distillation, with and without lists, and their baselines."""
+    from matplotlib import pyplot
+
+    runs = [line for line in lines if line["arm"] in ("plain", "lists") and not line["finetune"]]
+    if not runs:
+        return
+    pyplot.rcParams["svg.fonttype"] = "none"
+    figure, axes = pyplot.subplots(figsize=(7, 4), layout="constrained")
+    plans = collections.defaultdict(list)
+    for line in sorted(runs, key=lambda line: line["training_answers"]):
+        plans[name(line)].append(line)
+    answers = [statistics.fmean(run["training_answers"] for run in plan) for plan in plans.values()]
+
+    def draw(label, accuracy, style):
+        means = [100 * statistics.fmean(map(accuracy, plan)) for plan in plans.values()]
+        axes.plot(answers, means, style, label=label)
+
+    draw("student", lambda run: run["accuracy"], "C0-")
+    for run in runs:
+        value, lower, upper = paired_difference([(run["correct"], "0" * len(images))], images)
+        errors = [[100 * (value - lower)], [100 * (upper - value)]]
+        axes.errorbar(run["training_answers"], 100 * value, errors, fmt="C0o", elinewidth=0.7)
+    if all("with_dataset" in run["text_only"] for run in runs):
+        draw("text and the dataset's name", lambda run: run["text_only"]["with_dataset"], "C1s--")
+    draw("text only", lambda run: run["text_only"]["accuracy"], "C7s--")
+    axes.set_xscale("log")
+    axes.set_xticks(answers, [f"{count:,.0f}" for count in answers])
+    axes.minorticks_off()
+    axes.set_xlabel("training answers, from a stand-in teacher")
+    axes.set_ylabel(f"accuracy on the {runs[0]['questions']} questions (%)")
+    axes.set_title("Lines: means over seeds. Circles: runs, with 95 % intervals.")
     axes.legend()
     figure.savefig(path, metadata={"Creator": "Benchmarks/loop/compare.py", "Date": None})

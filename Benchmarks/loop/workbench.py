@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import resource
 import shutil
 import statistics
 import subprocess
@@ -64,6 +65,15 @@ def accuracy_by_family(answers):
     return {family: accuracy(group) for family, group in sorted(groups.items())}
 
 
+def grades(answers):
+    """What a line of results records about a student's answers."""
+    return {
+        "accuracy": accuracy(answers),
+        "by_family": accuracy_by_family(answers),
+        "correct": "".join(str(int(answer.is_correct)) for answer in answers),
+    }
+
+
 def dataset(image):
     return image.partition("/")[0]
 
@@ -95,6 +105,17 @@ def spare_images(benchmark):
 def write_lines(path, records, mode="w"):
     with open(path, mode) as file:
         file.writelines(json.dumps(record) + "\n" for record in records)
+
+
+def cpu_minutes():
+    """The user and system time of the child processes that have ended."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return (usage.ru_utime + usage.ru_stime) / 60
+
+
+def training_tokens(report):
+    costs = [cost for cost in report["costs"] if cost["phase"].startswith("tuning")]
+    return sum(cost["models"]["student"]["tokens_read"] for cost in costs)
 
 
 def add_arguments(parser):
@@ -136,25 +157,62 @@ class Workbench:
     def call(self, *arguments, stdout=None):
         return subprocess.run([self.comd, *map(str, arguments)], check=True, stdout=stdout).stdout
 
-    def untrained_student(self):
-        """The published student, which sees each image as one tile."""
-        folder = self.work / "untrained"
+    def untrained_student(self, model=STUDENT):
+        """A published student, which sees each image as one tile."""
+        folder = self.work / f"untrained-{model.partition('/')[2]}"
         if not folder.exists():
-            self.call("model", "convert", STUDENT, "--image-side", RESOLUTION, "--out", folder)
+            self.call("model", "convert", model, "--image-side", RESOLUTION, "--out", folder)
         return folder
 
     def truth(self, question):
         return self.benchmark.answer(question.image, question.text)
 
-    def write_instructions(self, path, questions, with_answers=False):
+    def write_instructions(self, path, questions, answer=None):
+        """Writes the questions in LLaVA's format, each with `answer(question)` if that is given."""
         records = []
         for question in questions:
             turns = [{"from": "human", "value": question.text}]
-            if with_answers:
-                turns.append({"from": "gpt", "value": self.truth(question)})
+            if answer:
+                turns.append({"from": "gpt", "value": answer(question)})
             records.append({"image": question.image, "conversations": turns})
         path.write_text(json.dumps(records))
         return path
+
+    def fine_tune(self, name, student, instructions, finetune, answers_per_request):
+        """Trains a student on a file's own answers, without a teacher or a validation set.
+
+        Args:
+            finetune: settings of that section, besides LoRA and the warmup.
+            answers_per_request: decides how many questions about an image share a sample.
+
+        Returns:
+            The run's folder. A run that has its student is not repeated.
+        """
+        if (self.work / name / "student").exists():
+            return self.work / name
+        settings = {
+            "models": {
+                "teacher": {"endpoint": self.url, "model": "stand-in"},
+                "student": {"path": str(student), "resolution": "original"},
+            },
+            "data": {
+                "instructions": str(instructions),
+                "images": str(self.images),
+                "validation_size": 0,
+            },
+            "method": {
+                "iterations": 1,
+                "answers": "references",
+                "answers_per_request": answers_per_request,
+                "scores": "agreement",
+                "max_teacher_requests": "none",
+            },
+            "max_new_tokens": {"answer": 12},
+            "finetune": {"lora": {"r": 16}, "warmup_ratio": 0.05, "virtual_ranks": 2, **finetune},
+        }
+        config = self.work / f"{name}.yaml"
+        config.write_text(json.dumps(settings))
+        return self.run(name, "--config", config, "--workers", 1)
 
     def run(self, name, *options):
         """Calls `comd run` while the stand-in is served at `url`, and returns the run's folder."""
