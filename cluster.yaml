@@ -128,8 +128,9 @@ method:
   preset: paper
   # How many questions about one image the teacher writes and answers in one reply. Your own
   # questions about one image are answered together, too. With 1, each answer has a request to
-  # itself. Default: 15; 1 with the preset small-teacher, with filters.confidence, or with your
-  # own prompts for the augmentor but no pair_list.txt; 1 with the preset paper.
+  # itself. Default: 15; 1 with the preset small-teacher, with filters.confidence, with
+  # models.augmentor, or with your own prompts for the augmentor but no pair_list.txt; 1 with
+  # the preset paper.
   # answers_per_request:
   # The request limit of the whole run, including previews, retries and reruns, or `none`. With
   # 0, a task uses only the answers of --results-from. Default: 1000 with task.prompt, otherwise

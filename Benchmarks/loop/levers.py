@@ -85,8 +85,11 @@ def measure(bench, lever, name, training, development):
 
 def table(lines, development):
     """Each lever's accuracy, and its paired gain, on the spatial families and on the others."""
-    grades = {line["lever"]: line["correct"] for line in lines}
-    grades |= {"text only": line["text_only"]["correct"] for line in lines if "text_only" in line}
+    grades = {}
+    for line in lines:
+        grades[line["lever"]] = line["correct"]
+        if "text_only" in line:
+            grades["text only"] = line["text_only"]["correct"]
     rows = [["lever", "spatial (%)", "gain", "other families (%)", "gain"], ["---"] * 5]
     for name, correct in grades.items():
         cells = [name]

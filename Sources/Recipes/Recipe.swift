@@ -14,7 +14,7 @@ package protocol Recipe: Sendable {
   /// The command that starts the recipe. No other command may resume its run.
   var command: String { get }
 
-  /// Whether a run that has finished goes on when it is started with a higher limit or more data.
+  /// Whether a run that has finished continues if it is started with a higher limit or more data.
   var isIncremental: Bool { get }
 
   /// The parameters of `planTask` and of the students, if the recipe uses those.

@@ -1,4 +1,5 @@
 import ComdDomain
+import ComdEvaluation
 import ComdTasks
 import Foundation
 import TestSupport
@@ -74,6 +75,54 @@ struct InstructionVerdictTextTests {
     let text = resultText(try report(asked))
     #expect(text.contains("It has learned: color.\n"))
     #expect(text.contains(/position +31 .* 100 % +\+0 \(/), "\(text)")
+  }
+
+  @Test("advises on each skill with enough questions and mistakes, and no gain over the control")
+  func weakSkills() throws {
+    func guessed(_ count: Int, _ skill: String) -> [InstructionVerdict.Question] {
+      questions(count, skill, learned: true, control: true)
+        + questions(count / 2, skill, learned: false, control: false)
+    }
+    let asked =
+      questions(120, "color", learned: true) + guessed(20, "position") + guessed(21, "reading")
+      + guessed(22, "counting") + guessed(23, "my own") + guessed(9, "activity")
+      + questions(30, "presence", learned: true, control: true)
+    let lines = resultText(try report(asked)).split(separator: "\n")
+    let advice = lines.filter { $0.hasPrefix("It does not clearly beat the control at") }
+    try #require(advice.count == 4)
+    #expect(advice[0].contains("at: counting.") && advice[0].contains("more images"))
+    #expect(advice[1].contains("at: reading.") && advice[1].contains("--resolution"))
+    #expect(advice[2].contains("at: position.") && advice[2].contains("--student"))
+    #expect(advice[3].contains("at: my own.") && !advice[3].contains("trials"))
+  }
+
+  @Test(
+    "says from the loss of a single iteration whether more answers would help",
+    arguments: [
+      (0.3, 0.0, "would probably help: its loss"), (0.5, 0, "would probably help little"),
+      (0.45, 0.2, "does not show whether"),
+    ])
+  func moreAnswers(lastLoss: Double, noise: Double, expected: String) throws {
+    let losses = (0..<40).map { ($0 < 30 ? 0.5 : lastLoss) + ($0.isMultiple(of: 2) ? noise : 0) }
+    var report = try report(questions(30, "color", learned: true))
+    report.instructionVerdict?.lossCurve = LossCurve(losses: losses, answers: 4_000)
+    let text = resultText(report)
+    #expect(text.components(separatedBy: "\n\n")[0].contains(expected))
+    #expect(text.contains(/answers so far +1,000 +2,000 +3,000 +4,000/))
+    #expect(reportPage(report).contains("Loss on new answers, by the number of answers"))
+  }
+
+  @Test("extrapolates the agreement of several iterations instead")
+  func extrapolation() throws {
+    var asked = questions(100, "color", learned: true)
+    for index in asked.indices {
+      asked[index].answers = [0, 60, 80, 90].map { .init("words", agreement: index < $0 ? 1 : 0) }
+    }
+    let verdict = InstructionVerdict(asked, requests: [0, 100, 400, 1_600], iteration: 3)
+    let text = try #require(verdict).text
+    #expect(text.contains("requests for training would raise the agreement to roughly 93 %"))
+    let earlier = InstructionVerdict(asked, requests: [0, 100, 400, 1_600], iteration: 2)
+    #expect(earlier?.text.contains("If this trend continues") == false)
   }
 
   @Test("says how many answers were not measured")

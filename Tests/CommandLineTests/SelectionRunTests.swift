@@ -56,7 +56,7 @@ struct SelectionRunTests {
       """)
     let run = trial.folder.path("run")
     let (_, log) = try await trial.comd("run", "--config", config, "--dir", run)
-    #expect((80...100).contains(server.requests.count))
+    #expect((90...100).contains(server.requests.count))
     #expect(log.contains("phase: selecting 1") && log.contains("too few to learn from"))
   }
 

@@ -69,7 +69,7 @@ struct AnswerListTests {
 
   @Test("writes and answers 15 questions about each new image, which share one training sample")
   func pairs() async throws {
-    let run = try makeRun()
+    let run = try makeRun(images: 200)
     let outcome = try await run.finish()
     let lists = run.jobs(of: .answeredInstructions(iteration: 0))
     #expect(lists.count > 80 && Set(lists.map(\.request.image)).count == lists.count)
@@ -84,6 +84,18 @@ struct AnswerListTests {
     let validation = run.jobs(of: .evaluation(.teacher, set: 0, iteration: 0))
     #expect(validation.count > 20 && validation.allSatisfy(\.listItems.isEmpty))
     #expect(images.isDisjoint(with: validation.compactMap(\.request.image)))
+  }
+
+  @Test("is asked about an image again only after all others, and never a third time")
+  func secondLists() async throws {
+    func listsPerImage(images: Int) async throws -> Set<Int> {
+      let run = try makeRun(images: images)
+      let trained = Set(try await run.finish().cachePool.flatMap(\.images))
+      let lists = run.jobs(of: .answeredInstructions(iteration: 0))
+      return Set(trained.map { image in lists.count { $0.request.image == image } })
+    }
+    #expect(try await listsPerImage(images: 90) == [1, 2])
+    #expect(try await listsPerImage(images: 30) == [2])
   }
 
   @Test("answers the user's questions about one image together")
@@ -114,9 +126,9 @@ struct AnswerListTests {
     let outcome = try await run.finish()
     #expect(run.jobs(of: .answeredInstructions(iteration: 0)).count == ListTrial.pilotLists)
     #expect(run.jobs(of: .listedAnswers(iteration: 1)).isEmpty)
-    #expect(run.hasSaid("goes on with one answer for each request"))
+    #expect(run.hasSaid("continues with one answer for each request"))
     #expect(run.jobs(of: .teacherAnswers).count == outcome.cachePool.count)
-    #expect((150...200).contains(run.requests))
+    #expect((180...200).contains(run.requests))
     #expect(outcome.instructionVerdict?.lists?.hasPairs == false)
   }
 

@@ -19,7 +19,7 @@ struct LabelingResumptionTests {
     return (run, outcomes)
   }
 
-  @Test("goes on with a higher target and with more images, also if it is killed after every write")
+  @Test("continues with a higher target and more images, also if it is killed after every write")
   func continued() async throws {
     let (reference, expected) = try await threeCalls(killedAfter: .max)
     let certificates = expected.map { $0.labels?.certificates ?? [] }

@@ -20,6 +20,8 @@ enum Scenario: CaseIterable, Sendable {
   case lists
   /// The teacher writes instructions with their answers, and answers the user's together.
   case answerLists
+  /// The teacher fails its trial of such lists, which leaves more requests than were planned.
+  case failedAnswerLists
   /// More instructions than the teacher may answer.
   case candidates
   case taskWithVLM
@@ -43,7 +45,7 @@ enum Scenario: CaseIterable, Sendable {
       try TinyInputs(
         instructions: 8, unusedImages: 32,
         method: "iterations: 2, max_teacher_requests: 240, scores: expected")
-    case .answerLists:
+    case .answerLists, .failedAnswerLists:
       try TinyInputs(
         instructions: 12, perImage: 3, unusedImages: 20,
         method: "iterations: 2, max_teacher_requests: 100, answers_per_request: 6")
@@ -75,7 +77,7 @@ enum Scenario: CaseIterable, Sendable {
     case .paper: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
     case .lists: ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
-    case .answerLists: ["evaluating", "answering", "assessing", "augmenting"]
+    case .answerLists, .failedAnswerLists: ["evaluating", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
@@ -100,6 +102,7 @@ enum Scenario: CaseIterable, Sendable {
       var result = job.plausibleResult
       // Only a reader can compare the answers to such questions.
       if self == .lists { result.text.replace("What word", with: "Where word") }
+      if self == .failedAnswerLists, job.asksForPairs { result.text = "I cannot do that." }
       return isUnreadable || fails ? nil : result
     }
     return Workers(reply: reply, window: self == .labeling ? 128 : 16, seed: seed)
@@ -165,8 +168,8 @@ struct ResumptionTests {
     #expect(reference.events.repeated == [])
     let isCertified = reference.outcome.labels?.certificates.map { $0.isMet && $0.drawn > 0 }
     #expect(isCertified == (scenario == .labeling ? [true] : nil))
-    #expect(
-      reference.events.phases.contains(.augmenting(0)) == [.lists, .answerLists].contains(scenario))
+    let completesFirstPool = [.lists, .answerLists, .failedAnswerLists].contains(scenario)
+    #expect(reference.events.phases.contains(.augmenting(0)) == completesFirstPool)
     for (seed, window) in [(2, 3), (3, 4_096)] as [(UInt64, Int)] {
       let run = try reference.anotherRun(seed: seed)
       run.workers.window = window

@@ -30,6 +30,14 @@ struct DefaultsTests {
     #expect(settings.finetune.batch == 4 && settings.finetune.epochs == 2)
   }
 
+  @Test("are those of single answers if another model writes the questions")
+  func ownAugmentor() throws {
+    let yaml = "models: { teacher: t, augmentor: a }\ndata: { images: i }"
+    let settings = try GivenSettings(yaml: yaml, file: "/a")
+      .resolve(inputs: .unchecked, environment: RunEnvironment(folder: "/runs/a")).settings
+    #expect(settings.method.answersPerRequest == 1 && settings.method.maxTeacherRequests == 2_000)
+  }
+
   @Test("are one iteration with LoRA, small batches and 900 requests")
   func instructions() throws {
     let settings = try resolve().settings

@@ -19,7 +19,8 @@ func lineChart(
 ) -> String {
   let all = lines.flatMap(\.points)
   guard let left = all.map(\.x).min(), let right = all.map(\.x).max() else { return "" }
-  let frame = ChartFrame(upper: top ?? roundedUp(all.map(\.y).max() ?? 1), tick: tick)
+  let heights = all.map(\.y) + lines.flatMap(\.intervals).map(\.upper)
+  let frame = ChartFrame(upper: top ?? roundedUp(heights.max() ?? 1), tick: tick)
   func x(_ value: Double) -> Double {
     let fraction = right > left ? (value - left) / (right - left) : 0.5
     return frame.left + fraction * frame.plotWidth
@@ -30,7 +31,7 @@ func lineChart(
     // Labels that are closer than this would overlap.
     if let lastLabel, x(value) - lastLabel < 40 { continue }
     lastLabel = x(value)
-    body += frame.label("\(Int(value))", x: x(value))
+    body += frame.label(String(format: "%.0f", value), x: x(value))
   }
   return frame.figure(title, body + frame.draw(lines, x: x), legend: lines.map(\.name))
 }

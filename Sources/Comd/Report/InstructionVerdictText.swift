@@ -17,6 +17,7 @@ extension InstructionVerdict {
     let parts = [
       ([headline] + findings).joined(separator: "\n"),
       textTable(skillTable.header, skillTable.rows), textTable(curveTable.header, curveTable.rows),
+      lossCurve?.text ?? "",
       examplesText("What the student has learned", shownAsLearned),
       examplesText("Where it still disagrees", failures), remarks.joined(separator: "\n"),
     ]
@@ -53,6 +54,7 @@ extension InstructionVerdict {
       \(overview.html)
       \(htmlTable("Agreement with the teacher, by skill", skillTable))
       <p>\(escaped(remarks.joined(separator: " ")))</p>
+      \(lossCurve?.html ?? "")
       \(section("What the student has learned", shownAsLearned))
       \(section("Where it still disagrees", failures))
       \(input.map { htmlTable("Image resolutions that were compared", $0.table) } ?? "")
@@ -89,7 +91,7 @@ extension InstructionVerdict {
       }
       if !worse.isEmpty { sentences.append("It is worse at: \(worse.joined(separator: ", ")).") }
     }
-    return sentences + (advice.map { [$0] } ?? [])
+    return sentences + advice
   }
 
   private var controlSentence: String? {
@@ -110,21 +112,6 @@ extension InstructionVerdict {
     let failures = answersWithoutScores.map { " The judge gave no scores for \($0) answers." }
     return "Some answers were not measured, because they need a judge: "
       + counts.joined(separator: ", ") + "." + (failures ?? "")
-  }
-
-  private var advice: String? {
-    switch outcome {
-    case .improved, .worse: nil
-    case .unmeasured:
-      "In a new --dir, ask for short answers, or use a higher --max-teacher-requests and a teacher "
-        + "that can judge (or `models.judge`)."
-    case .guessing:
-      "Check in report.html that the teacher's answers depend on the image. If they do, try more "
-        + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
-    case .uncontrolled, .unchanged:
-      "For a clearer result, add images and raise --max-teacher-requests, which gives more "
-        + "training and validation questions. Give that run a new --dir."
-    }
   }
 
   private var remarks: [String] {
@@ -226,6 +213,31 @@ extension InstructionVerdict {
         + " | after: \(line(example.answers.last?.text))"
     }
     return ([title + ":"] + entries).joined(separator: "\n")
+  }
+}
+
+extension LossCurve {
+  fileprivate var text: String {
+    textTable(
+      ["answers so far"] + quarters.map { grouped($0.answers) },
+      [["loss on new answers"] + quarters.map { String(format: "%.2f", $0.loss.value) }])
+  }
+
+  /// The loss of the first quarter would flatten the others.
+  fileprivate var html: String {
+    let shown = quarters.dropFirst()
+    let line = ChartLine(
+      name: "student", points: shown.map { (Double($0.answers), $0.loss.value) },
+      intervals: shown.map { (max(0, $0.loss.lower), $0.loss.upper) })
+    let chart = lineChart("Loss on new answers, by the number of answers so far", [line]) {
+      String(format: "%.2f", $0)
+    }
+    return """
+      <h2>Would more answers help?</h2>
+      <section class="charts">\(chart)<p>Each point is the mean loss of a quarter of the first \
+      epoch, in nats per token. It is measured before the student is trained on those answers. If \
+      it is still falling at the end, more answers would probably help.</p></section>
+      """
   }
 }
 

@@ -50,10 +50,16 @@ struct LearningCurve {
 
   private var sentence: String? {
     guard let forecast, let last = points.last else { return nil }
-    let gain = 100 * (forecast - last.evaluation.accuracy)
-    return "If this trend continues, twice as many answers (\(grouped(2 * last.answers))) would "
-      + (gain < 1
-        ? "add less than a point of agreement."
-        : "raise the agreement to roughly \(wholePercent(forecast)).")
+    return doublingSentence(
+      "answers (\(grouped(2 * last.answers)))", from: last.evaluation.accuracy, to: forecast)
   }
+}
+
+/// Words the result of `agreementAfterDoubling`.
+func doublingSentence(_ doubled: String, from agreement: Double, to forecast: Double) -> String {
+  let effect =
+    forecast - agreement < 0.01
+    ? "add less than a point of agreement"
+    : "raise the agreement to roughly \(wholePercent(forecast))"
+  return "If this trend continues, twice as many \(doubled) would \(effect)."
 }

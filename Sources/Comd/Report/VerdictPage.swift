@@ -55,7 +55,8 @@ extension Verdict {
 
   /// Each cell is shaded by its share of the row.
   private var confusionMatrix: String {
-    let (classes, confusion) = (measurements.classes, measurements.confusion)
+    let classes = measurements.classes
+    let confusion = measurements.confusion
     if confusion.isEmpty { return "" }
     let head = classes.map { "<th><span>\(escaped(shortened($0.name)))</span></th>" }.joined()
     let rows = zip(classes, confusion).map { own, counts in

@@ -19,7 +19,7 @@ private let answerWordsMax = 25
 /// What the prompts ask for in place of a long answer.
 let longAnswerMark = "LONG"
 
-/// The new question and its answer for each source. A reply that is cut off keeps its complete
+/// The new question and its answer for each source. A truncated reply keeps its complete
 /// pairs.
 ///
 /// - Returns: an empty question where the reply has none, and a nil answer where it has no short
@@ -98,7 +98,7 @@ private func items(in reply: String, isTruncated: Bool, split: (String) -> Split
         // What followed the question was a hint, such as "(yes or no)".
         item.answer = answer
       } else if isNumbered, withoutBullet(line) != line {
-        // The answer goes on in a list of its own, so its first line is not all of it.
+        // The answer continues in a list of its own, so its first line is not all of it.
         item.answer = longAnswerMark
       }
     } else if let (question, answer) = split(text) {

@@ -88,10 +88,11 @@ extension Method {
       from: sources.prefix(sourcesMax), about: images, limit: limit, withAnswers: writesAnswers)
   }
 
-  /// The most instructions that one phase adds to a pool of this size: one list about each image,
-  /// or as many as the pool has. A small folder would otherwise get as many as the limit allows.
+  /// The most instructions that one phase adds to a pool of this size: two lists with answers about
+  /// each image, or one without, or else as many as the pool has. A small folder would otherwise
+  /// get as many as the limit allows.
   public func newInstructionsMax(pool: Int, images: Int) -> Int {
-    max(pool, images * (writesAnswers ? answersPerRequest : instructionsPerRequest))
+    max(pool, images * (writesAnswers ? 2 * answersPerRequest : instructionsPerRequest))
   }
 
   /// The requests for instructions about these images, like random ones of `examples`.

@@ -49,6 +49,9 @@ public struct RequestPlan: Hashable, Codable, Sendable {
   public var perIteration: Int
   /// The user's instructions that are neither in the first iteration nor in the validation set.
   public var candidates: [InstructionDraft]
+  /// The requests, beside `total`, with which a `ListTrial` asks questions again. They are left for
+  /// training data if the teacher writes no lists.
+  public var listChecks = 0
 
   public init(total: Int, perIteration: Int, candidates: [InstructionDraft]) {
     self.total = total

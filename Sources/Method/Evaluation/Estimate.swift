@@ -61,6 +61,36 @@ public struct Estimate: Codable, Equatable, Sendable {
   }
 }
 
+extension Estimate {
+  /// The mean of independent values, such as losses, with Student's t interval.
+  ///
+  /// - Precondition: there are at least two values.
+  init(meanOf values: [Double]) {
+    let margin = tQuantile(degrees: Double(values.count - 1)) * values.varianceOfMean.squareRoot()
+    self.init(value: values.mean, lower: values.mean - margin, upper: values.mean + margin)
+  }
+
+  /// The difference of two independent means, with Welch's interval. It takes the degrees of
+  /// freedom of the smaller sample, which is conservative.
+  ///
+  /// - Precondition: each sample has at least two values.
+  init(meanOf values: [Double], minusMeanOf others: [Double]) {
+    let difference = values.mean - others.mean
+    let standardError = (values.varianceOfMean + others.varianceOfMean).squareRoot()
+    let margin = tQuantile(degrees: Double(min(values.count, others.count) - 1)) * standardError
+    self.init(value: difference, lower: difference - margin, upper: difference + margin)
+  }
+}
+
+extension [Double] {
+  fileprivate var mean: Double { reduce(0, +) / Double(count) }
+
+  fileprivate var varianceOfMean: Double {
+    let mean = mean
+    return reduce(0) { $0 + ($1 - mean).squared } / Double(count * (count - 1))
+  }
+}
+
 /// How many independent questions are as informative as these, by the variance between their
 /// groups. If all values are equal, it assumes the worst: that a group's values always are.
 ///

@@ -96,6 +96,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var skills: [Agreement]
   /// One point before fine-tuning, and one after each iteration.
   public var curve: [Point]
+  /// The learning curve within the only iteration; absent if there are several, or if it is short.
+  public var lossCurve: LossCurve?
   /// Questions of different skills that the saved student has learned, and that it gets wrong.
   /// Their last answer is that student's.
   public var learned: [Question]
@@ -135,6 +137,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   private static let examplesMax = 8
   /// Rarer skills than this many are reported together.
   private static let skillsMax = 20
+  private static let weakSkillQuestionsMin = 20
+  private static let masteredAgreement = 0.95
 
   /// Nil without questions.
   ///
@@ -192,6 +196,15 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var learnedSkills: [Agreement] {
     guard overall.usesImage || images == 0 else { return [] }
     return skills.filter { $0.isBetter && ($0.usesImage || $0.control == nil) }
+  }
+
+  /// The skills in which the student certainly makes mistakes, and does not clearly beat the
+  /// control. A skill with few questions, or with unmeasured answers, could not show either.
+  public var weakSkills: [Agreement] {
+    skills.filter { skill in
+      let isTested = skill.control != nil && skill.questions >= Self.weakSkillQuestionsMin
+      return isTested && !skill.usesImage && skill.after.upper < Self.masteredAgreement
+    }
   }
 
   private static func bySkill(_ questions: [Question]) -> [String: [Question]] {

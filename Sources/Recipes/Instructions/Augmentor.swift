@@ -38,6 +38,8 @@ struct Augmentor {
         try await writeWithAnswers(
           lists, after: trial, to: pools, limit: limit, iteration: iteration)
       } else {
+        // A trial that has just failed has left its requests.
+        let limit = try allowance.augmentation(in: iteration, pools)
         try await writeWithoutAnswers(from: pools, limit: limit, iteration: iteration)
       }
     }
@@ -62,7 +64,7 @@ struct Augmentor {
           ? 0
           : settings.requests(toAnswer: imported.cache, under: method.withoutAnswerLists)
             - settings.requests(toAnswer: imported.cache, under: method)
-        let limit = max(0, plan.firstPoolRequests - saved)
+        let limit = try max(0, plan.firstPoolRequests + allowance.unusedListChecks() - saved)
         guard try await writeWithoutAnswers(from: imported, limit: limit, iteration: 0) else {
           return []
         }

@@ -78,7 +78,8 @@ struct InstructionData {
     guard let requests = plan.requests, !requests.candidates.isEmpty else { return [] }
     try await run.phase(.selecting(iteration)) {
       let used = Set(pools.cache.map(InstructionDraft.init))
-      let count = min(requests.perIteration, try allowance.unplanned(after: iteration, pools) ?? 0)
+      let share = try requests.perIteration + allowance.unusedListChecks() / (method.iterations - 1)
+      let count = min(share, try allowance.unplanned(after: iteration, pools) ?? 0)
       let candidates = method.candidates(
         among: requests.candidates.filter { !used.contains($0) }, toSelect: count,
         iteration: iteration)

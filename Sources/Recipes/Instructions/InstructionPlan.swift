@@ -42,7 +42,8 @@ struct InstructionPlan: Codable, Sendable {
 
   /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
   var isPlausible: Bool {
-    let counts = [requests?.total ?? 0, requests?.perIteration ?? 0, firstPoolRequests]
+    let planned = requests.map { [$0.total, $0.perIteration, $0.listChecks] } ?? []
+    let counts = planned + [firstPoolRequests]
     return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
   }
 

@@ -51,6 +51,7 @@ struct InstructionReport {
       var verdict = InstructionVerdict(rows.map(\.question), requests: requests, iteration: saved)
     else { return nil }
 
+    if last == 1 { verdict.lossCurve = try lossCurve(report) }
     verdict.unansweredQuestions = answers.asked - rows.count
     verdict.refusedQuestions = answers.refused > 0 ? answers.refused : nil
     verdict.longAnswers = rows.count { !$0.reference.isShort }
@@ -67,6 +68,18 @@ struct InstructionReport {
       verdict.withoutImages = Double(agreeing) / Double(rows.count)
     }
     return verdict
+  }
+
+  /// That of the first fine-tuning; nil if an external trainer has run it.
+  private func lossCurve(_ report: RunReport) throws -> LossCurve? {
+    let id = TrainingID(iteration: 1)
+    guard let plan = try store.trainings().map(\.plan).first(where: { $0.training == id }),
+      let answers = report.iterations.first?.fineTuning?.instructions
+    else { return nil }
+    let firstEpoch = try store.losses(of: id).filter { step, _ in
+      step < plan.epochSteps && !plan.isValidation(step: step)
+    }
+    return LossCurve(losses: firstEpoch.sorted { $0.key < $1.key }.map(\.value), answers: answers)
   }
 
   /// The requests that the training data of an iteration's student has taken.

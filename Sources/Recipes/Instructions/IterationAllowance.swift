@@ -45,12 +45,12 @@ struct IterationAllowance {
   /// How many of an iteration's instructions may have a request to themselves, once its lists are
   /// answered. The verdict's judge takes at most half of those requests.
   func singleAnswers(in iteration: Int, _ pools: Pools) throws -> Int? {
-    guard let plan else { return nil }
+    guard let total = try total() else { return nil }
     let earlier = pools.cache.count - pools.tuning.count
     let used =
       try answers(upTo: earlier, iteration: iteration)
       + judgeAndAugmentorRequests(before: iteration)
-    let left = max(0, plan.total - used)
+    let left = max(0, total - used)
     return try max(left - inputs.store.verdictReserve().requests, left - left / 2)
   }
 
@@ -65,7 +65,7 @@ struct IterationAllowance {
 
   /// The requests that the limit has left once an iteration is over, including the spare ones.
   func remaining(after iteration: Int) throws -> Int? {
-    guard let plan, let limit = method.maxTeacherRequests else { return nil }
+    guard let total = try total(), let limit = method.maxTeacherRequests else { return nil }
     let trial = try jobs(.validationJudgeTrial) + (iteration <= 1 ? jobs(.judgeTrial) : 0)
     let others = try judgeAndAugmentorRequests(before: max(1, iteration)) + judgments(in: iteration)
     let used =
@@ -73,12 +73,19 @@ struct IterationAllowance {
       + (iteration > 0 ? writing(in: iteration) : 0)
     // Only the ledger knows of retries, and of a limit that was lowered.
     let sent = try inputs.store.ledger.totals().values.reduce(0) { $0 + $1.usage.requests }
-    return max(0, min(plan.total + inputs.settings.spareTeacherRequests - used, limit - sent))
+    return max(0, min(total + inputs.settings.spareTeacherRequests - used, limit - sent))
   }
 
-  /// The plan's total, without the requests that are kept for the verdict.
+  /// The requests that were kept for checking lists, once it is known that the teacher writes none.
+  func unusedListChecks() throws -> Int {
+    try inputs.store.listTrial()?.hasPairs == false ? plan?.listChecks ?? 0 : 0
+  }
+
+  private func total() throws -> Int? { try plan.map { try $0.total + unusedListChecks() } }
+
+  /// The total, without the requests that are kept for the verdict.
   private func totalForTraining() throws -> Int? {
-    try plan.map { try $0.total - inputs.store.verdictReserve().requests }
+    try total().map { try $0 - inputs.store.verdictReserve().requests }
   }
 
   /// The requests between this iteration's fine-tuning and the next one, or the end of the run.

@@ -37,6 +37,10 @@ struct ListTester {
       let count = min(lists, method.listsForListTrial)
       let listed = try await ask(count, stage)
       var trial = ListTrial(lists: count, listed)
+      guard trial.hasPairs else {
+        await warnOfFailure(trial)
+        return trial
+      }
       try await compareWithSingleAnswers(listed, in: &trial)
       await warn(about: trial, listed)
       return trial
@@ -75,15 +79,15 @@ struct ListTester {
 
   // MARK: Warnings
 
-  private func warnOfFailure(_ pilot: ListTrial) async {
+  private func warnOfFailure(_ trial: ListTrial) async {
     let limit = method.maxTeacherRequests.map { limit in
       " The limit of \(limit) requests then gives far fewer answers. For more, start a new run "
         + "with a higher --max-teacher-requests and `--set method.answers_per_request=1`."
     }
     await run.show(
       .warning(
-        "the teacher's first \(pilot.lists) lists have \(pilot.answers) usable answers, so the run "
-          + "goes on with one answer for each request.\(limit ?? "")"))
+        "the teacher's first \(trial.lists) lists have \(trial.answers) usable answers, so the run "
+          + "continues with one answer for each request.\(limit ?? "")"))
   }
 
   private func warn(about trial: ListTrial, _ listed: [ListedAnswer]) async {

@@ -24,9 +24,9 @@ extension Preparation {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
     let available = try requestsForTraining(
       of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
-    let requests =
-      try available - min(available / 4, requestsForCheckingLists(of: pool, within: available))
-    let (first, later) = divide(requests, among: pool)
+    let checks = try min(available / 4, requestsForCheckingLists(of: pool, within: available))
+    var (first, later) = divide(available - checks, among: pool)
+    later.listChecks = min(checks, settings.method.requestsForListTrial)
     if first.count < pool.count {
       log.notice(
         """

@@ -120,17 +120,18 @@ extension DefaultValue<Int> {
   /// lists. So both limits cost about the same.
   private static let requestsForAnswerLists = 900
 
-  /// The user's own wording must not be replaced by the built-in prompt for lists, and an answer in
-  /// a list has no logprobs of its own.
+  /// The user's own wording must not be replaced by the built-in prompt for lists, an answer in a
+  /// list has no logprobs of its own, and another augmentor's answers would not be the teacher's.
   static let answersPerRequest = derived(
     """
-    15; 1 with the preset small-teacher, with \(key: "filters.confidence"), or with your own \
-    prompts for the augmentor but no pair_list.txt
+    15; 1 with the preset small-teacher, with \(key: "filters.confidence"), with \
+    \(key: "models.augmentor"), or with your own prompts for the augmentor but no pair_list.txt
     """
   ) { context in
+    let method = context.settings.method
     let needsSingleAnswers =
-      context.settings.method.preset == .smallTeacher || context.isGiven("filters.confidence")
-      || context.settings.hasAugmentorPromptWithoutAnswers
+      method.preset == .smallTeacher || context.isGiven("filters.confidence")
+      || method.hasOwnAugmentor || context.settings.hasAugmentorPromptWithoutAnswers
     return needsSingleAnswers ? 1 : 15
   }
 

@@ -205,7 +205,7 @@ struct RecipeHostingTests {
     await host.close()
   }
 
-  @Test("goes on without a worker that has only contradicted the others")
+  @Test("continues without a worker that has only contradicted the others")
   func contradiction() async throws {
     let host = try Host()
     try await host.run(

@@ -92,7 +92,7 @@ struct PairReadingTests {
     ])
   func forms(reply: String) { #expect(read(reply) == expected) }
 
-  @Test("keeps its complete pairs if it is cut off")
+  @Test("keeps its complete pairs if it is truncated")
   func truncated() {
     let text = "1. \(written[0]) Answer: 3\n2. \(written[1]) Answer: No\n3. \(written[2]) Answer: r"
     #expect(read(text, isTruncated: true) == expected.prefix(2) + [" = nil"])
@@ -167,7 +167,7 @@ struct AnswerReadingTests {
     ])
   func forms(reply: String) { #expect(read(reply) == ["2", "Yes", "blue"]) }
 
-  @Test("has no answer that is cut off, long or missing")
+  @Test("has no answer that is truncated, long or missing")
   func partial() {
     #expect(read("1. 2\n2. Yes\n3. bl", isTruncated: true) == ["2", "Yes", nil])
     #expect(read("1. 2\n2. Yes\n3. [\"red\"]\n").prefix(2) == ["2", "Yes"])

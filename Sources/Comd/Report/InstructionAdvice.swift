@@ -1,0 +1,99 @@
+import ComdEvaluation
+import ComdTasks
+import Foundation
+
+// What the user can do about a verdict on instructions. docs/log/loop.md has the trials behind it.
+
+extension InstructionVerdict {
+  /// What the learning curve says about more answers, and what to try.
+  var advice: [String] {
+    let trend = [lossCurve?.sentence ?? extrapolation].compactMap(\.self)
+    switch outcome {
+    case .improved:
+      let isOpen = lossCurve.map { $0.trend != .flat } ?? false
+      let more = "To get more, add images and raise --max-teacher-requests, in a new --dir."
+      return trend + (isOpen ? [more] : []) + adviceOnWeakSkills
+    case .worse:
+      return []
+    case .unmeasured:
+      return [
+        "In a new --dir, ask for short answers, or use a higher --max-teacher-requests and a "
+          + "teacher that can judge (or `models.judge`)."
+      ]
+    case .guessing:
+      return trend + [
+        "Check in report.html that the teacher's answers depend on the image. If they do, try more "
+          + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
+      ]
+    case .uncontrolled, .unchanged:
+      return trend + [
+        "For a clearer result, add images and raise --max-teacher-requests, which gives more "
+          + "training and validation questions. Give that run a new --dir."
+      ]
+    }
+  }
+
+  /// Nil unless the agreement of several fine-tuned students leads up to the saved one.
+  private var extrapolation: String? {
+    guard iteration == curve.count - 1, let saved = curve.last else { return nil }
+    return agreementAfterDoubling(curve.dropFirst().map { ($0.requests, $0.agreement.value) }).map {
+      doublingSentence("requests for training", from: saved.agreement.value, to: $0)
+    }
+  }
+
+  /// Skills with the same remedy share a line.
+  private var adviceOnWeakSkills: [String] {
+    let byRemedy = Dictionary(grouping: weakSkills.map(\.name), by: Remedy.init)
+    return Remedy.allCases.compactMap { remedy in
+      byRemedy[remedy].map { names in
+        let list = names.map(\.printableLine).joined(separator: ", ")
+        return "It does not clearly beat the control at: \(list). \(remedy.text)"
+      }
+    }
+  }
+}
+
+extension LossCurve {
+  fileprivate var sentence: String {
+    let change = String(format: "from %.2f to %.2f nats per token", earlierLoss, lastLoss)
+    return switch trend {
+    case .falling:
+      "More answers would probably help: its loss on new answers was still falling (\(change))."
+    case .flat:
+      "More answers of this kind would probably help little: its loss on new answers had leveled "
+        + "off (\(change))."
+    case .unclear:
+      "Its loss on new answers (\(change)) does not show whether more answers would help."
+    }
+  }
+}
+
+/// What has helped a skill in the trials of SmolVLM-256M.
+private enum Remedy: CaseIterable {
+  case moreAnswers
+  case higherResolution
+  case spatial
+  /// No trial has measured the skill.
+  case unknown
+
+  init(skill: String) {
+    switch skill {
+    case "presence", "recognition", "counting": self = .moreAnswers
+    case "reading": self = .higherResolution
+    case "position", "size and shape": self = .spatial
+    default: self = .unknown
+    }
+  }
+
+  var text: String {
+    switch self {
+    case .moreAnswers: "In our trials, such skills rose with answers about more images."
+    case .higherResolution:
+      "In our trials, the student read small text better at a higher --resolution."
+    case .spatial:
+      "In our trials, SmolVLM-256M hardly learned such skills, even from more answers, and a "
+        + "larger --student did no better."
+    case .unknown: "Check in report.html that the teacher's answers to those depend on the image."
+    }
+  }
+}
