@@ -2,7 +2,8 @@ import ComdEvaluation
 import ComdTasks
 import Foundation
 
-// What the user can do about a verdict on instructions. docs/log/loop.md has the trials behind it.
+// What the user can do about a verdict on instructions. The trials behind it are in
+// docs/log/loop.md, and that of the resolution in docs/log/method.md.
 
 extension InstructionVerdict {
   /// What the learning curve says about more answers, and what to try.
@@ -70,7 +71,7 @@ extension LossCurve {
 
 /// What has helped a skill in the trials of SmolVLM-256M.
 private enum Remedy: CaseIterable {
-  case moreAnswers
+  case moreImagesOrLargerStudent
   case higherResolution
   case spatial
   /// No trial has measured the skill.
@@ -78,7 +79,7 @@ private enum Remedy: CaseIterable {
 
   init(skill: String) {
     switch skill {
-    case "presence", "recognition", "counting": self = .moreAnswers
+    case "presence", "recognition", "counting": self = .moreImagesOrLargerStudent
     case "reading": self = .higherResolution
     case "position", "size and shape": self = .spatial
     default: self = .unknown
@@ -87,12 +88,12 @@ private enum Remedy: CaseIterable {
 
   var text: String {
     switch self {
-    case .moreAnswers: "In our trials, such skills rose with answers about more images."
+    case .moreImagesOrLargerStudent:
+      "In our trials, such skills rose with more images, and with a larger --student."
     case .higherResolution:
-      "In our trials, the student read small text better at a higher --resolution."
+      "In our trials, a higher --resolution halved the student's loss on handwriting."
     case .spatial:
-      "In our trials, SmolVLM-256M hardly learned such skills, even from more answers, and a "
-        + "larger --student did no better."
+      "In our trials, neither more images nor a larger --student taught such skills."
     case .unknown: "Check in report.html that the teacher's answers to those depend on the image."
     }
   }
