@@ -17,7 +17,8 @@ struct FrozenMatrix: Sendable {
   private let original: TensorRows
 
   init(_ original: TensorRows, in memory: Arena, on compute: Compute) {
-    let (outputs, inputs) = (original.count, original.columns)
+    let outputs = original.count
+    let inputs = original.columns
     self.original = original
     forward = PackedMatrix(w8a8: (outputs, inputs), in: memory, on: compute)
     backward = PackedMatrix(w8a8: (inputs, outputs), isNarrow: true, in: memory, on: compute)
