@@ -15,6 +15,7 @@ import json
 import pathlib
 
 import benchmarks
+import mixed
 import summary
 import text_only
 import workbench
@@ -44,14 +45,18 @@ def fine_tuning(settings):
 LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
     "lists": [],
-    "plain": ONE_ANSWER,
+    "plain": [*ONE_ANSWER, "--iterations", 1],
+    "margin": [*ONE_ANSWER, "--iterations", 3, "--selection", "margin"],
     "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
 SEEDS = {
     "annotated": {"lists": [1, 2], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
     "indoor": {"lists": [1], "loop": [1], "plain": [1]},
+    "mixed": {"margin": [1, 2, 3], "plain": [1, 2, 3]},
 }
+# What all arms of a benchmark add to the command line.
+BENCHMARK_OPTIONS = {"mixed": [*ONE_TILE, "--max-teacher-requests", 1200]}
 
 
 def run_name(key):
@@ -64,7 +69,7 @@ def train(bench, key, name, student=None):
     Args:
         student: takes the place of the default one, at its own resolution and without a judge.
     """
-    options = ARMS[key["arm"]]
+    options = [*BENCHMARK_OPTIONS.get(bench.benchmark.name, []), *ARMS[key["arm"]]]
     if student:
         options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
         options += ["--resolution", "auto", "--set=method.scores=agreement"]
@@ -117,7 +122,11 @@ def measure(bench, key, questions):
 
 
 def require_frozen_questions(benchmark):
-    """Stops if the datasets of test-questions.tsv now give other test questions."""
+    """Stops if the datasets of a frozen file now give other questions."""
+    if benchmark.name == "mixed":
+        if mixed.listing(benchmark) != (workbench.HERE / "mixed-questions.tsv").read_text():
+            raise SystemExit("the questions differ from mixed-questions.tsv: check the datasets")
+        return
     lines = (workbench.HERE / "test-questions.tsv").read_text().splitlines()[1:]
     frozen = [benchmarks.Question(*line.split("\t")) for line in lines]
 

@@ -16,10 +16,12 @@ from typing import NamedTuple
 
 import benchmarks
 import list_stand_in
+import mixed
 import stand_in
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
+BENCHMARKS = benchmarks.BENCHMARKS | {"mixed": mixed.MixedQuestions}
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 RESOLUTION = 512  # one tile
 PORT = 8106  # fixed, so that an interrupted run can resume
@@ -119,7 +121,7 @@ def training_tokens(report):
 
 
 def add_arguments(parser):
-    parser.add_argument("benchmark", choices=benchmarks.BENCHMARKS)
+    parser.add_argument("benchmark", choices=BENCHMARKS)
     parser.add_argument("folders", nargs="+", type=pathlib.Path, help="the benchmark's datasets")
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/loop")
@@ -132,7 +134,7 @@ def add_arguments(parser):
 class Workbench:
     def __init__(self, arguments):
         folders = [folder.resolve() for folder in arguments.folders]
-        self.benchmark = benchmarks.BENCHMARKS[arguments.benchmark](folders)
+        self.benchmark = BENCHMARKS[arguments.benchmark](folders)
         self.comd = arguments.comd
         self.port = arguments.port
         self.url = f"http://127.0.0.1:{self.port}/v1"
