@@ -223,7 +223,7 @@ let package = Package(
       "Coordinator", "ComdStore",
       [
         "ComdDomain", "ComdDistillation", "ComdBlobStore", "ComdWireFormat", "ComdExecutors",
-        "ComdLocations", "ComdLocks", "ComdTasks", "CComdSQLite",
+        "ComdEvaluation", "ComdLocations", "ComdLocks", "ComdTasks", "CComdSQLite",
       ]),
     module(
       "Coordinator", "ComdCoordinatorRuntime",
@@ -514,7 +514,7 @@ let package = Package(
       name: "CommandLineTests",
       dependencies: [
         "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "ComdCoordinatorRuntime",
-        "ComdJSON",
+        "ComdEvaluation", "ComdJSON",
         "ComdDomain",
         "ComdChatTemplates",
         "ComdBlobStore",

@@ -138,13 +138,14 @@ method:
   # paper.
   # max_teacher_requests:
   # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
-  # the competitive loop, in which the student's failures decide what is asked next. Default: 1;
-  # 4 for a classifier with at least 1000 requests and 4 images per request; in `comd label`, a
+  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 for a
+  # classifier with at least 1000 requests and 4 images per request; in `comd label`, a
   # classifier continues as long as that saves requests; 4 with the preset paper.
   # iterations:
   # How later iterations choose what the teacher answers: at random, or where the student is
-  # least sure (margin). One of: random, margin. Default: margin if comd chooses several
-  # iterations for a classifier, otherwise random.
+  # least sure (margin). One of: random, margin. Default: margin for several iterations on more
+  # instructions than the limit covers, or if comd chooses several iterations for a classifier;
+  # otherwise random.
   # selection:
   # How many candidates the student scores for each selected one. See docs/selection.md.
   # candidates_per_answer:

@@ -7,6 +7,7 @@ adds a line to the results, and a run that has a line is not repeated. See READM
 Examples:
   ./compare.py annotated DATA/aquarium DATA/hard_hats DATA/street_clothing
   ./compare.py indoor DATA/indoor_questions
+  ./compare.py mixed DATA/{imagenette,playing_cards,steel_defects,fashion_products,objects}
 """
 
 import argparse
@@ -19,6 +20,7 @@ import mixed
 import summary
 import text_only
 import workbench
+import wrong_teacher
 
 # What each arm adds to the command line.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
@@ -46,14 +48,14 @@ LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
     "lists": [],
     "plain": [*ONE_ANSWER, "--iterations", 1],
-    "margin": [*ONE_ANSWER, "--iterations", 3, "--selection", "margin"],
+    "selection": ["--iterations", 3],
     "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
 SEEDS = {
     "annotated": {"lists": [1, 2], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
     "indoor": {"lists": [1], "loop": [1], "plain": [1]},
-    "mixed": {"margin": [1, 2, 3], "plain": [1, 2, 3]},
+    "mixed": {"selection": [1, 2, 3], "plain": [1, 2, 3]},
 }
 # What all arms of a benchmark add to the command line.
 BENCHMARK_OPTIONS = {"mixed": [*ONE_TILE, "--max-teacher-requests", 1200]}
@@ -102,6 +104,14 @@ def grades(bench, student, questions, name, shown=None):
     return workbench.grades(bench.grade(student, questions, name, shown))
 
 
+def earlier_student(bench, key, report, questions):
+    """The results of the last student but one, which show how many answers the loop saves."""
+    iteration = report["iterations"][-2]
+    student = bench.earlier_student(run_name(key), iteration["index"])
+    line = grades(bench, student, questions, f"{student.name}-{key['questions']}")
+    return line | {"training_answers": iteration["tuning"]["instructions"]}
+
+
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
@@ -115,7 +125,13 @@ def measure(bench, key, questions):
     line["text_only"] = text_only.grades(bench, bench.work / run_name(key), questions)
     student = bench.work / run_name(key) / "student"
     name = f"{run_name(key)}-{key['questions']}"
-    if key["questions"] == "test":
+    if bench.teacher is not bench.benchmark:
+        trained = text_only.training_questions(bench, bench.work / run_name(key))
+        line["wrong_answers"] = sum(each.image in bench.teacher.wrong_answers for each in trained)
+    elif key["questions"] == "test" and key["arm"] == "selection":
+        line["earlier_student"] = earlier_student(bench, key, report, questions)
+    # Each of the mixed questions has an image of its own, so a control would double the grading.
+    if key["questions"] == "test" and bench.benchmark.name != "mixed":
         shown = workbench.other_images(questions)
         line["control"] = grades(bench, student, questions, name + "-control", shown)
     return line | grades(bench, student, questions, name)
@@ -150,6 +166,11 @@ def parse_arguments():
         "--finetune", type=json.loads, default={}, help="other settings for fine-tuning, as JSON"
     )
     parser.add_argument("--limit", type=int, help="another limit on requests")
+    parser.add_argument(
+        "--wrong-teacher",
+        action="store_true",
+        help="on the mixed questions, the stand-in is wrong on the hardest tenth",
+    )
     parser.add_argument("--results", type=pathlib.Path, default=workbench.HERE / "results.jsonl")
     return parser.parse_args()
 
@@ -171,6 +192,11 @@ def main():
         variant["images"] = arguments.images
     if arguments.limit:
         variant["limit"] = arguments.limit
+    if arguments.wrong_teacher:
+        variant["wrong"] = "tenth"
+        starting = bench.benchmark.starting_questions
+        untrained = bench.grade(bench.untrained_student(), starting, "untrained-starting")
+        bench.teacher = wrong_teacher.WrongOnHardest(bench.benchmark, untrained)
     seeds = SEEDS[arguments.benchmark]
     runs = [] if arguments.arms else [{"arm": "untrained", "seed": None, "finetune": {}}]
     for arm in arguments.arms or seeds:

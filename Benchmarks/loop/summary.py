@@ -12,7 +12,7 @@ OUTPUT_COST = 4
 
 def name(line):
     settings = [f"{key} {value}" for key, value in line["finetune"].items()]
-    settings += [f"{key} {line[key]}" for key in ("images", "limit") if key in line]
+    settings += [f"{key} {line[key]}" for key in ("images", "limit", "wrong") if key in line]
     return " ".join([line["arm"], *settings])
 
 
@@ -99,6 +99,8 @@ def comparisons(lines, images):
     baselines = [arm for arm in grades if arm.startswith("plain")]
     for baseline in baselines:
         for arm in (arm for arm in grades if arm not in baselines):
+            if ("wrong" in arm) != ("wrong" in baseline):
+                continue
             if seeds := sorted(grades[arm].keys() & grades[baseline].keys()):
                 pairs = [(grades[arm][seed], grades[baseline][seed]) for seed in seeds]
                 mean, lower, upper = (100 * value for value in paired_difference(pairs, images))

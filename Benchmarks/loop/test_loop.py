@@ -1,10 +1,12 @@
 """The benchmark's questions have the right answers, and its comparison has the right interval."""
 
 import random
+import types
 import unittest
 
 import families
 import summary
+import wrong_teacher
 from families import Box
 
 SCENE = families.Scene(
@@ -55,3 +57,21 @@ class ComparisonTests(unittest.TestCase):
         # The standard error is sqrt((3/4 - 1/16) / 40) = 0.131.
         for found, expected in zip(once, [0.25, -0.007, 0.507], strict=True):
             self.assertAlmostEqual(found, expected, delta=0.03)
+
+
+class WrongTeacherTests(unittest.TestCase):
+    def test_it_is_wrong_on_the_least_likely_tenth_of_the_students_errors(self):
+        questions = [
+            types.SimpleNamespace(image=number, family="parity", text="?") for number in range(40)
+        ]
+        benchmark = types.SimpleNamespace(
+            starting_questions=questions, answer=lambda image, _: ["even", "odd"][image % 2]
+        )
+        # The student is least sure of the last questions, but gets the very last two right.
+        answers = [
+            types.SimpleNamespace(question=each, is_correct=each.image >= 38, logprob=-each.image)
+            for each in questions
+        ]
+        teacher = wrong_teacher.WrongOnHardest(benchmark, answers)
+        wrong = [n for n in range(40) if teacher.answer(n, "?") != benchmark.answer(n, "?")]
+        self.assertEqual(wrong, [34, 35, 36, 37])

@@ -9,6 +9,7 @@ import pathlib
 import random
 import resource
 import shutil
+import sqlite3
 import statistics
 import subprocess
 import threading
@@ -135,6 +136,8 @@ class Workbench:
     def __init__(self, arguments):
         folders = [folder.resolve() for folder in arguments.folders]
         self.benchmark = BENCHMARKS[arguments.benchmark](folders)
+        # What the stand-in knows. Students are always graded by `benchmark`.
+        self.teacher = self.benchmark
         self.comd = arguments.comd
         self.port = arguments.port
         self.url = f"http://127.0.0.1:{self.port}/v1"
@@ -219,12 +222,31 @@ class Workbench:
     def run(self, name, *options):
         """Calls `comd run` while the stand-in is served at `url`, and returns the run's folder."""
         folder = self.work / name
-        teacher = list_stand_in.ListStandIn(self.benchmark)
+        teacher = list_stand_in.ListStandIn(self.teacher)
         try:
             with stand_in.serving(teacher, self.port), self._sharing_features(folder):
                 self.call("run", "--dir", folder, *options)
         finally:
             write_lines(self.work / f"{name}.usage.jsonl", [teacher.usage], mode="a")
+        return folder
+
+    def earlier_student(self, name, iteration):
+        """The folder of the student that a run had after an iteration, linked from its blobs."""
+        run = self.work / name
+        folder = self.work / f"{name}-iteration-{iteration}"
+        if folder.exists():
+            return folder
+
+        def blob(digest):
+            return run / "blobs" / digest[:2] / digest
+
+        with contextlib.closing(sqlite3.connect(run / "run.sqlite")) as database:
+            query = "SELECT export_model FROM trainings WHERE iteration = ?"
+            (manifest,) = database.execute(query, [iteration]).fetchone()
+        folder.mkdir()
+        for line in blob(manifest.hex()).read_text().splitlines()[1:]:
+            digest, _, path = line.split(" ", 2)
+            os.link(blob(digest), folder / path)
         return folder
 
     def usage(self, name):

@@ -20,6 +20,7 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
   let teacher = InstructionTeacher(run, inputs, data: data)
   let judge = Judge(run, inputs, teacher: teacher, data: data)
   let augmentor = Augmentor(run, inputs, data: data)
+  let selector = InstructionSelector(run, inputs, data: data)
   let trainer = VLMTrainer(run, inputs)
 
   // Not in the paper: a few example instructions are enough, because the augmentor adds more.
@@ -40,9 +41,18 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     let isLast = iteration == method.iterations
     run.progress.show(pools)
 
-    // Section 3.3.1: the teacher answers D_T. The student is fine-tuned on the answers to D_C
-    // (paper: D_T), with the loss on the answer tokens only (eq. 1 to 3).
+    // Section 3.3.1: the teacher answers D_T.
     try await teacher.answer(pools, iteration: iteration)
+
+    // Not in the paper: a student that chooses its instructions competes with the teacher on the
+    // random share of D_T, before it is trained on the answers.
+    if data.selectsByMargin {
+      let share = try selector.randomShare(of: pools, iteration: iteration)
+      try await judge.compare(student, on: share, of: pools, iteration: iteration)
+    }
+
+    // The student is fine-tuned on the answers to D_C (paper: D_T), with the loss on the answer
+    // tokens only (eq. 1 to 3).
     student = try await trainer.fineTune(student, iteration: iteration) { skips in
       try teacher.trainingAnswers(to: pools, noting: &skips)
     }
@@ -54,11 +64,12 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
       break
     }
 
-    // Not in the paper: if the user has more instructions than the teacher may answer, the next
-    // ones are selected from those, and neither the judge nor the augmentor is asked.
+    // Not in the paper: if the user has more instructions than the teacher may answer, the student
+    // chooses those on which it is least certain, before the teacher is paid. They replace D_T.
     if !data.augments {
       if isLast { break }
-      let selected = try await data.selectInstructions(for: student, after: pools, iteration, run)
+      let selected = try await selector.selectInstructions(
+        for: student, after: pools, iteration: iteration)
       if selected.isEmpty {
         completion = .exhausted(afterIteration: iteration)
         break

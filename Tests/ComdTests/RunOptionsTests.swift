@@ -75,6 +75,50 @@ struct RunOptionsTests {
     #expect(try method { $0.student = model } == "1 random")
   }
 
+  @Test(
+    "let the student choose in several iterations, if the limit does not cover the instructions")
+  func instructionSelection() throws {
+    let folder = try TemporaryFolder()
+    func plan(
+      instructions: Int, perImage: Int = 1, fields: String = #""question": "Is it red?""#,
+      _ change: (inout RunOptions) -> Void = { _ in }
+    ) throws -> String {
+      let images = instructions / perImage
+      let records = (0..<instructions).map { #"{"image": "\#($0 % images).png", \#(fields)}"# }
+      var options = options
+      options.instructions = try folder.write("log.jsonl", records.joined(separator: "\n"))
+      options.maxTeacherRequests = 500
+      options.iterations = 3
+      change(&options)
+      let settings = try resolve(options).settings
+      let method = settings.method
+      return "\(method.iterations) \(method.selection), batch \(settings.finetune.batch)"
+    }
+    #expect(try plan(instructions: 500) == "3 margin, batch 4")
+    #expect(try plan(instructions: 499) == "3 random, batch 2")
+    #expect(try plan(instructions: 500) { $0.iterations = 1 } == "1 random, batch 4")
+
+    // The questions about an image share a request.
+    #expect(try plan(instructions: 1_497, perImage: 3) == "3 random, batch 2")
+    #expect(try plan(instructions: 1_500, perImage: 3) == "3 margin, batch 2")
+
+    // A follow-up question takes a request of its own, unless it is asked without its context.
+    let turn = #"{"from": "human", "value": "Is it red?"}, {"from": "gpt", "value": "Yes."}"#
+    let conversation = #""conversations": [\#(turn), \#(turn)]"#
+    #expect(try plan(instructions: 250, fields: conversation) == "3 margin, batch 4")
+    let split = try plan(instructions: 250, fields: conversation) {
+      $0.set("method.turns", to: "split")
+    }
+    #expect(split == "3 random, batch 2")
+
+    for (key, value) in [
+      ("method.scores", "expected"), ("method.answers", "references"),
+      ("data.max_instructions", "499"),
+    ] {
+      #expect(try plan(instructions: 500) { $0.set(key, to: value) }.hasPrefix("3 random"))
+    }
+  }
+
   @Test("of a task mean what the same keys of a config file mean")
   func task() throws {
     try expect("data: { images: /photos }\ntask: { prompt: Why? }") { $0.prompt = "Why?" }

@@ -1,5 +1,6 @@
 import ComdCoordinatorRuntime
 import ComdDomain
+import ComdEvaluation
 import Foundation
 import Testing
 
@@ -126,6 +127,23 @@ struct ReportTests {
     let text = reportText(report)
     #expect(text.contains("1500 accepted in 1510 attempts"))
     #expect(text.contains("instructions: 1 missing image"))
+  }
+
+  @Test("shows the competition of a student that chooses, instead of difficulties")
+  func competition() {
+    var report = report
+    for (place, skills) in [["color": 30, "<b>": 10], ["<b>": 40]].enumerated() {
+      report.iterations[place].competition = RunReport.Competition(
+        skills: skills, wins: 1, ties: 6, losses: 3, notCompared: 5,
+        winsAndTies: Estimate(value: 0.7, lower: 0.35, upper: 0.93))
+    }
+    let text = reportText(report)
+    #expect(text.contains(/2 +1 +6 +3 +70 % \(35 % to 93 %\) +5/))
+    #expect(!text.contains("difficult"))
+    #expect(text.contains(/<b> +10 +40\ncolor +30 +0/))
+    let page = reportPage(report)
+    #expect(page.contains("wins and ties: 70 %") && page.contains("&lt;b&gt;: 40"))
+    #expect(!page.contains("<b>") && !page.contains("Instructions by difficulty"))
   }
 
   @Test("that is invalid is rejected with the path")

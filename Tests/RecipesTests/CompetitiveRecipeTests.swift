@@ -337,57 +337,6 @@ struct QuarantineTests {
   }
 }
 
-@Suite("A run with candidates")
-struct CandidateTests {
-  /// Each of three iterations takes 4 of 20 instructions. The student is less sure of an
-  /// instruction, the higher its number.
-  private func run(
-    _ rule: SelectionRule, hasLogprobs: Bool = true, failingAt failing: String? = nil
-  ) async throws -> (run: MemoryRun, pools: [[Int]]) {
-    let inputs = try TinyInputs(instructions: 20, method: "iterations: 3, selection: \(rule)")
-    let run = try MemoryRun(inputs)
-    run.settings.method.maxTeacherRequests = 12
-    run.workers.reply = { job in
-      guard let match = job.text.firstMatch(of: /question (\d+)/) else { return nil }
-      if job.role == .student, String(match.0) == failing { return nil }
-      var result = GenerationResult(saying: job.distinctText)
-      if hasLogprobs { result.logprobs = [-1 - (Float(match.1) ?? 0)] }
-      return result
-    }
-    let outcome = try await run.finish()
-    #expect(outcome.ends(with: .allIterations))
-    let pools = outcome.tuningPools.map { $0.compactMap { Int($0.text.split(separator: " ")[1]) } }
-    return (run, pools)
-  }
-
-  @Test("asks the teacher only about those with the smallest margins, and pays no other role")
-  func margin() async throws {
-    let (run, pools) = try await run(.margin)
-    let candidates = (0..<20).filter { !pools[0].contains($0) }
-    #expect(pools[2] + pools[1] == candidates.suffix(8))
-    #expect(ModelRole.allCases.map(run.count(of:)) == [12, 0, 0, 16 + 12])
-  }
-
-  @Test("does not ask the student if it selects at random")
-  func random() async throws {
-    let (run, pools) = try await run(.random)
-    #expect(Set(pools.joined()).count == 12 && run.count(of: .student) == 0)
-  }
-
-  @Test("never selects one that the student could not answer")
-  func failed() async throws {
-    let hardest = try #require(await run(.margin).pools[1].last)
-    let (_, pools) = try await run(.margin, failingAt: "question \(hardest)")
-    #expect(pools.map(\.count) == [4, 4, 4] && !pools.joined().contains(hardest))
-  }
-
-  @Test("warns if the student's answers have no logprobs")
-  func unknown() async throws {
-    let (run, pools) = try await run(.margin, hasLogprobs: false)
-    #expect(pools.joined().count == 12 && run.hasWarned("no logprobs"))
-  }
-}
-
 @Suite("Judge and augmentor")
 struct RequestEconomyTests {
   /// The judge's trial takes 48 requests, and the last iteration's sample 40.

@@ -78,7 +78,7 @@ enum Scenario: CaseIterable, Sendable {
     case .lists: ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
     case .answerLists, .failedAnswerLists: ["evaluating", "answering", "assessing", "augmenting"]
-    case .candidates: ["answering", "selecting"]
+    case .candidates: ["answering", "assessing", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
     case .labeling: ["answering", "probing", "certifying"]

@@ -89,8 +89,8 @@ class PlanSettings(TypedDict, total=False):
             reruns, or `none`. With 0, a task uses only the answers of --results-from. Key:
             `method.max_teacher_requests`.
         iterations: The number of rounds of asking the teacher and training. Without `prompt`, 2 or
-            more run the competitive loop, in which the student's failures decide what is asked
-            next. Key: `method.iterations`.
+            more run the competitive loop, in which the student decides what is asked next. Key:
+            `method.iterations`.
         selection: How later iterations choose what the teacher answers: at random, or where the
             student is least sure (margin). Key: `method.selection`.
     """

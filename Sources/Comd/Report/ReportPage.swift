@@ -35,6 +35,7 @@ func reportPage(
     \(isLong ? "<details><summary>The whole prompt</summary>\(escaped(task))</details>" : "")
     \(report.verdict?.html(lead: lead, image: image) ?? results)
     \(LearningCurve(report)?.html ?? "")
+    \(CompetitionSection(report)?.html ?? "")
     \(report.judgeTrial.map { "<p>\(escaped(capitalized($0.summary))).</p>" } ?? "")
     \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
     \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
@@ -122,7 +123,7 @@ private func charts(_ report: RunReport) -> [String] {
   func bars(_ title: String, _ names: [String], _ counts: (RunReport.Iteration) -> [Int?])
     -> String
   {
-    guard report.hasCompetition else { return "" }
+    guard report.assessesDifficulty else { return "" }
     return barChart(
       title, labels: iterations.map { "\($0.index)" }, names: names,
       values: iterations.map { counts($0).map { Double($0 ?? 0) } })
@@ -228,7 +229,8 @@ package func writeReportPage(_ report: RunReport, runFolder: String, toFile path
   let run = RunExamples(runFolder: runFolder)
   let manifest = RunReport.decoder().decode(
     RunManifest.self, fromFile: RunFolder(path: runFolder).manifest)
-  let examples = (try? exampleSections(run)) ?? ""
+  // A competition has no answers of the last student. The verdict's examples have.
+  let examples = CompetitionSection(report) == nil ? (try? exampleSections(run)) ?? "" : ""
   let lead: ReportLead? = try? RunStore(reading: runFolder).value(ReportLead.fact)
   let page = reportPage(report, examples: examples, manifest: manifest, lead: lead) {
     try? run.image($0.hex, edge: 320)

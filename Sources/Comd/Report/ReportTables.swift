@@ -18,7 +18,8 @@ package func reportText(_ report: RunReport) -> String {
     report.verdict?.text, report.instructionVerdict?.text, title,
     firstInstructionsText(report).map { "first instructions: \($0)" },
     pretrainingText(report).map { "pretraining: \($0)" }, text(iterationTable(report)),
-    truncatedText(report), report.judgeTrial?.summary, judgeText(report),
+    CompetitionSection(report)?.text, truncatedText(report), report.judgeTrial?.summary,
+    judgeText(report),
   ]
   parts += report.setsBesideVerdict.map(\.text)
   let costs = CostTables(report.costs ?? [])
@@ -141,15 +142,16 @@ func iterationTable(_ report: RunReport) -> Table {
       number(iteration.pools?.cache),
     ]
   }
-  if report.hasCompetition { return (header, rows) }
+  if report.assessesDifficulty { return (header, rows) }
   let trainingColumns = 5
   return (Array(header.prefix(trainingColumns)), rows.map { Array($0.prefix(trainingColumns)) })
 }
 
 extension RunReport {
-  /// Whether any iteration has assessed the student's answers, or has added instructions.
-  var hasCompetition: Bool {
+  /// Whether any iteration has assessed the difficulty of instructions, or has written new ones.
+  var assessesDifficulty: Bool {
     iterations.contains { iteration in
+      if iteration.competition != nil { return false }
       let assessment = iteration.assessment
       let counts = [
         assessment?.judged, assessment?.difficult, assessment?.easy, iteration.augmentation?.asked,

@@ -1,3 +1,4 @@
+import ComdBlobStore
 import ComdDatasets
 import ComdDistillation
 import ComdDomain
@@ -30,6 +31,13 @@ extension RunOptions {
     environment.hasImages = { folder, count in
       // A folder that cannot be listed is reported when the run starts.
       (try? countImages(in: folder, upTo: count)) == count
+    }
+    var counted: (upTo: Int, count: InstructionCount)?
+    environment.countInstructions = { settings, requests in
+      if let counted, counted.upTo >= requests { return counted.count }
+      let count = InstructionCount(of: settings, upToRequests: requests)
+      counted = (requests, count)
+      return count
     }
     environment.parameterCount = { try parameterCount(of: $0, reporter) }
     environment.isEncoder = { model in
@@ -109,6 +117,51 @@ extension RunOptions {
     reporter.warning(
       "the teacher has under a billion parameters, and may not follow the default prompts: check "
         + "its instructions with --preview, and try --preset small-teacher")
+  }
+}
+
+extension InstructionCount {
+  /// A file with more invalid records is not read any further. The run reports them when it starts.
+  private static let invalidRecordsMax = 1_000
+
+  /// Counts the beginning of the file of instructions, without opening an image.
+  fileprivate init(of settings: RunSettings, upToRequests requests: Int) {
+    self.init()
+    var file = InstructionFile(settings.data.instructions, encoding: settings.reading.encoding)
+    var read: [Instruction] = []
+    var invalidRecords = 0
+    var hasEnded = false
+    while !hasEnded, self.requests < requests {
+      // An image's questions may be scattered over the file, so it takes more to find its lists.
+      let wanted = max(4 * requests, 2 * read.count)
+      while !hasEnded, read.count < wanted {
+        switch file.next() {
+        case .success(let record):
+          read += Self.instructions(of: record, turns: settings.turns)
+        case .failure:
+          invalidRecords += 1
+          hasEnded = invalidRecords > Self.invalidRecordsMax
+        case nil:
+          hasEnded = true
+        }
+      }
+      self.requests = settings.method.answerGroups(of: read).count
+    }
+    instructions = read.count
+  }
+
+  /// The digest of an image's name stands for that of its content.
+  private static func instructions(of record: InstructionRecord, turns: TurnHandling)
+    -> [Instruction]
+  {
+    let digests = Dictionary(record.images.map { ($0, Digest(hashing: $0.utf8)) }) { $1 }
+    return record.questions.map { question in
+      let messages = (turns == .split ? question.alone : question.withContext).map { message in
+        message.mapImages { digests[$0] ?? Digest(hashing: $0.utf8) }
+      }
+      let lineage = Lineage.imported(record: record.name, turn: 0)
+      return InstructionDraft(messages: messages, type: record.type, lineage: lineage).instruction
+    }
   }
 }
 

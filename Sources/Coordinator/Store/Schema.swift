@@ -3,7 +3,7 @@ import ComdDomain
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is never modified.
-let schemaVersion = 27
+let schemaVersion = 28
 
 /// The format version of comd 3.0. A new run can import the results of such a run, because the
 /// tables `results`, `facts`, `workers` and `training_images` have kept the columns that it reads.

@@ -68,6 +68,22 @@ public func judgeFindsAgreement(teacherFirst: ScorePair, studentFirst: ScorePair
     < Method().threshold
 }
 
+/// How the student's answer compares with the teacher's.
+public enum CompetitionOutcome: Hashable, Sendable {
+  case win, tie, loss
+
+  /// Answers tie if the judge finds agreement, or if their mean scores are less than a point apart.
+  ///
+  /// - Returns: nil if the answers have no scores.
+  public init?(_ assessment: Assessment) {
+    guard case .judged(let teacherFirst, let studentFirst, _, _) = assessment else { return nil }
+    let means = meanScores(teacherFirst: teacherFirst, studentFirst: studentFirst)
+    let lead = means.student - means.teacher
+    let agree = judgeFindsAgreement(teacherFirst: teacherFirst, studentFirst: studentFirst)
+    self = agree || abs(lead) < 1 ? .tie : lead > 0 ? .win : .loss
+  }
+}
+
 /// Whether the judge's verdict is unchanged when the answers are swapped: the same answer wins in
 /// both orders, or both are ties.
 public func isOrderConsistent(teacherFirst: ScorePair, studentFirst: ScorePair) -> Bool {

@@ -135,19 +135,16 @@ extension Method {
 }
 
 extension Method {
-  /// An estimate of how many instructions each iteration after the first adds, if all new ones are
-  /// admitted.
+  /// An estimate of how many instructions the augmentor adds to each iteration after the first, if
+  /// all of them are admitted.
   ///
   /// - Parameters:
   ///   - first: the instructions of the first iteration.
   ///   - requests: those that they take; nil if each takes one.
-  ///   - candidates: the user's other instructions.
   ///   - images: those that new instructions may be about.
-  public func laterInstructions(after first: Int, requests: Int?, candidates: Int, images: Int)
-    -> [Int]
-  {
+  public func laterInstructions(after first: Int, requests: Int?, images: Int) -> [Int] {
     let shares = maxTeacherRequests.map {
-      RequestShares($0, given: (requests ?? first) + candidates, method: self)
+      RequestShares($0, given: requests ?? first, method: self)
     }
     var counts: [Int] = []
     var cache = first
@@ -162,7 +159,6 @@ extension Method {
 
   private func addedInstructions(to cache: Int, first: Int, _ shares: RequestShares?) -> Int {
     guard let shares else { return min(cache, minNewInstructions ?? first) }
-    if shares.candidates > 0 { return shares.perIteration }
     let forJudge = judgesShortAnswers ? judgeShare(of: shares.perIteration) : 0
     let affordable = newInstructions(forRequests: shares.perIteration - forJudge)
     return instructionsPerRequest > 1 ? affordable : min(cache, affordable)

@@ -48,7 +48,8 @@ extension RunPhase {
     RunPhase("selecting", iteration: iteration)
   }
 
-  /// Both models' answers are judged in both orders.
+  /// Both models' answers are judged in both orders. If the student selects its instructions, this
+  /// precedes the iteration's fine-tuning.
   public static func assessing(_ iteration: Int) -> RunPhase {
     RunPhase("assessing", iteration: iteration)
   }

@@ -67,10 +67,19 @@ public struct RequestBuilder: Sendable {
     return request(to: student, as: roles.student, prompt, seed: seed)
   }
 
-  /// The student's greedy answer. A sampled token may be unlikely although the student is sure, so
-  /// it would not measure uncertainty.
-  public func greedyAnswer(of student: Digest, to candidate: Instruction) -> GenerationRequest {
-    greedyAnswer(of: student, as: roles.student, to: candidate)
+  /// The student's greedy answer, as a user would get it.
+  public func greedyAnswer(of student: Digest, to instruction: Instruction) -> GenerationRequest {
+    greedyAnswer(of: student, as: roles.student, to: instruction)
+  }
+
+  /// The beginning of the student's greedy answer, from which its margin is taken.
+  ///
+  /// A sampled token may be unlikely although the student is sure. A long answer always has some
+  /// unlikely token, so only the first 16 count.
+  public func scoring(of candidate: Instruction, by student: Digest) -> GenerationRequest {
+    var role = roles.student
+    role.sampling.maxTokens = min(role.sampling.maxTokens, 16)
+    return greedyAnswer(of: student, as: role, to: candidate)
   }
 
   /// The teacher's greedy answer, with which one from a list is compared.

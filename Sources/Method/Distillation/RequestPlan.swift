@@ -15,7 +15,7 @@ public struct RequestShares: Hashable, Sendable {
   public var first: Int
   /// The requests of each later iteration.
   public var perIteration: Int
-  /// How many of the user's other instructions are kept as candidates.
+  /// The requests for those of the user's other instructions that are kept as candidates.
   public var candidates: Int
 
   /// - Parameters:
@@ -104,9 +104,9 @@ extension Method {
     let paid = given.indices.filter { !isFree(given[$0]) }
     let groups = random.shuffled(answerGroups(of: paid.lazy.map { given[$0].instruction }))
     let shares = RequestShares(requests, given: groups.count, method: self)
-    let rest = groups.dropFirst(shares.first).joined().map { paid[$0] }
-    let later = Set(rest)
-    let candidates = rest.prefix(shares.candidates).sorted().map { given[$0] }
+    let rest = groups.dropFirst(shares.first)
+    let later = Set(rest.joined().map { paid[$0] })
+    let candidates = rest.prefix(shares.candidates).joined().sorted().map { given[paid[$0]] }
     return (
       given.indices.filter { !later.contains($0) }.map { given[$0] },
       RequestPlan(total: requests, perIteration: shares.perIteration, candidates: candidates)

@@ -29,7 +29,7 @@ extension Method {
   public static let candidatesPerAnswerRange = 1...100_000
 
   /// How many candidates the student scores to select this many.
-  func candidateCount(for answers: Int) -> Int {
+  public func candidateCount(for answers: Int) -> Int {
     answers * (candidatesPerAnswer ?? Self.defaultCandidatesPerAnswer)
   }
 

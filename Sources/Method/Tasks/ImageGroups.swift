@@ -129,19 +129,24 @@ public func folder(ofImage name: String) -> String {
   String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
 }
 
+/// Names each image's group of near-duplicates or frames, by the rule of `Grouping.auto`. The time
+/// is quadratic in the number of images.
+public func groupsOfLookalikes(_ images: [(name: String, thumbnail: Thumbnail)]) -> [String] {
+  let groups = ImageGroups(images, .auto)
+  let largest = groups.lookalikes.min()
+  return images.map { image in
+    groups.lookalikes.contains(image.name) ? largest ?? image.name : groups.group(of: image.name)
+  }
+}
+
 /// Counts the images that look like one of `others`, by the rule of `Grouping.auto`: as a
 /// near-duplicate, or as another frame of a video. The time is quadratic in the number of images.
 public func countLookalikes(
   among images: [(name: String, thumbnail: Thumbnail)],
   of others: [(name: String, thumbnail: Thumbnail)]
 ) -> Int {
-  let groups = ImageGroups(others + images, .auto)
-  // The group that has most of the images has no name.
-  func group(of name: String) -> String? {
-    groups.lookalikes.contains(name) ? nil : groups.group(of: name)
-  }
-  let groupsOfOthers = Set(others.map { group(of: $0.name) })
-  return images.count { groupsOfOthers.contains(group(of: $0.name)) }
+  let groups = groupsOfLookalikes(others + images)
+  return groups.suffix(images.count).count(where: Set(groups.prefix(others.count)).contains)
 }
 
 extension Grouping {

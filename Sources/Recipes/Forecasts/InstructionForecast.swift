@@ -42,16 +42,29 @@ struct InstructionForecast {
     /// How many of those requests have several answers, and how many answers they have in all.
     var lists = 0
     var listed = 0
+
+    /// What a random sample of these instructions is like, if it takes this many requests.
+    func sample(requests: Int) -> Addition {
+      func part(of count: Int) -> Int { count * min(requests, answering) / max(1, answering) }
+      return Addition(
+        instructions: part(of: instructions), answering: part(of: answering),
+        lists: part(of: lists), listed: part(of: listed))
+    }
   }
 
   private var images: Int { Set(first.lazy.flatMap(\.images)).count + plan.freshImages.count }
 
   /// The user's instructions in the first iteration.
-  private var given: Addition {
-    let groups = method.answerGroups(of: first.lazy.filter(settings.asksTeacher))
+  private var given: Addition { asked(first) }
+
+  /// The user's other instructions, from which the later iterations select.
+  private var candidates: Addition { asked((plan.requests?.candidates ?? []).map(\.instruction)) }
+
+  private func asked(_ instructions: [Instruction]) -> Addition {
+    let groups = method.answerGroups(of: instructions.lazy.filter(settings.asksTeacher))
     let lists = groups.filter { $0.count > 1 }
     return Addition(
-      instructions: first.count, answering: groups.count, lists: lists.count,
+      instructions: instructions.count, answering: groups.count, lists: lists.count,
       listed: lists.joined().count)
   }
 
@@ -82,6 +95,11 @@ struct InstructionForecast {
 
   /// What each iteration after the first adds.
   private var later: [Addition] {
+    if let requests = plan.requests, !augments {
+      let selected = candidates.sample(requests: requests.perIteration)
+      let iterations = selected.answering > 0 ? max(0, method.iterations - 1) : 0
+      return Array(repeating: selected, count: iterations)
+    }
     let writesAnswers = method.writesAnswers && first.contains(where: \.suitsAnswerList)
     var method = writesAnswers ? method : method.withoutAnswerLists
     method.maxTeacherRequests = plan.requests?.total
@@ -92,8 +110,8 @@ struct InstructionForecast {
     let firstRequests = given.answering + added.answering + (writesAnswers ? added.writing : 0)
     let counts = method.laterInstructions(
       after: first.count + added.instructions, requests: writesAnswers ? firstRequests : nil,
-      candidates: plan.requests?.candidates.count ?? 0, images: images)
-    return counts.map { augments ? written($0, method) : Addition(instructions: $0, answering: $0) }
+      images: images)
+    return counts.map { written($0, method) }
   }
 
   /// The size of the cache pool in each iteration.
@@ -118,10 +136,27 @@ struct InstructionForecast {
     let number = 3
     let answer = 3
     let items = given.listed + pairs
+    let writtenQuestions = written.filter { $0.writing > 0 }.map(\.listed).reduce(0, +)
     return AnswerListForecast(
       lists: given.lists + pairLists, answers: items,
       promptTokens: (given.lists + pairLists) * wording + items * (number + questionTokens),
-      replyTokens: items * (number + answer) + pairs * questionTokens)
+      replyTokens: items * (number + answer) + writtenQuestions * questionTokens)
+  }
+
+  /// The instructions of an iteration's random share, on which the student competes.
+  private var compared: Int {
+    guard let requests = plan.requests, plan.selectsByMargin(under: method) else { return 0 }
+    return candidates.sample(requests: requests.randomRequests).instructions
+  }
+
+  /// The instructions that the student answers after an iteration, to choose those of the next.
+  private func scored(after iteration: Int) -> Int {
+    guard let requests = plan.requests, plan.selectsByMargin(under: method) else { return 0 }
+    let candidates = candidates
+    let toChoose = requests.perIteration - requests.randomRequests
+    let taken = (method.iterations - 1) * requests.randomRequests + (iteration - 1) * toChoose
+    let left = max(0, candidates.answering - taken)
+    return candidates.sample(requests: min(left, method.candidateCount(for: toChoose))).instructions
   }
 
   private var validationCount: Int {
@@ -136,7 +171,8 @@ struct InstructionForecast {
       requests[phase.role, default: 0] += phase.requests
     }
     guard method.scores != .agreement else { return requests }
-    let assessed = augments ? zip(1..., totals).map(method.assessedCount).reduce(0, +) : 0
+    let assessed =
+      augments ? zip(1..., totals).map(method.assessedCount).reduce(0, +) : totals.count * compared
     // The verdict compares the student's validation answers before and after fine-tuning.
     let pairs = assessed + 2 * validationCount
     let judgments = method.requestsForJudgeTrial + PresentationOrder.allCases.count * pairs
@@ -185,20 +221,36 @@ struct InstructionForecast {
         coreSeconds: seconds(new: questions, answered: 2 * questions)),
       PhaseForecast(.answering(0), requests: added.lists > 0 ? added.writing : 0, to: .augmentor),
     ]
+    let compared = compared
+    // A candidate's image is encoded when it is first scored.
+    let candidateCount = max(1, plan.requests?.candidates.count ?? 0)
+    var neverScored = candidateCount
     for (index, total) in totals.enumerated() {
       let iteration = index + 1
       let new = total - (index > 0 ? totals[index - 1] : 0)
       if index > 0 {
+        let scored = scored(after: index)
+        let firstScored = scored * neverScored / candidateCount
+        neverScored -= firstScored
+        let selecting = PhaseForecast(
+          .selecting(index), coreSeconds: seconds(new: firstScored, answered: scored))
         let writing = PhaseForecast(
           .augmenting(index), requests: later[index - 1].writing, to: .augmentor)
-        phases.append(augments ? writing : PhaseForecast(.selecting(index)))
+        phases.append(augments ? writing : selecting)
       }
       let trained = method.trainsOnAllInstructions ? total : new
       let answering =
         index > 0 ? later[index - 1].answering : given.answering + added.answering + checks
+      phases.append(PhaseForecast(.answering(iteration), requests: answering))
+      if compared > 0 {
+        phases.append(
+          PhaseForecast(.assessing(iteration), to: .judge, coreSeconds: seconds(answered: compared))
+        )
+      }
+      let unencoded = index > 0 && compared > 0 ? compared : new
       phases += [
-        PhaseForecast(.answering(iteration), requests: answering),
-        PhaseForecast(.fineTuning(iteration), coreSeconds: seconds(new: new, trained: trained)),
+        PhaseForecast(
+          .fineTuning(iteration), coreSeconds: seconds(new: unencoded, trained: trained)),
         PhaseForecast(.evaluating(iteration), coreSeconds: seconds(answered: 3 * questions)),
       ]
       guard augments else { continue }

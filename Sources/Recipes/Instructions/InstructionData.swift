@@ -20,6 +20,8 @@ struct InstructionData {
 
   var augments: Bool { plan.augments(under: method) }
 
+  var selectsByMargin: Bool { plan.selectsByMargin(under: method) }
+
   var allowance: IterationAllowance { IterationAllowance(inputs: inputs, plan: plan.requests) }
 
   /// Nil if the run has no validation questions.
@@ -67,31 +69,6 @@ struct InstructionData {
       example with \(String(first.prefix(100)).debugDescription). Refusals are neither trained on \
       nor measured. Check that the teacher takes images, and may answer such questions
       """
-  }
-
-  /// Selects the next iteration's instructions from the candidates: see `SelectionRule`.
-  ///
-  /// - Returns: the selected instructions, with their ids; none if there are no candidates.
-  func selectInstructions(
-    for student: Digest, after pools: Pools, _ iteration: Int, _ run: RunContext
-  ) async throws -> [Instruction] {
-    guard let requests = plan.requests, !requests.candidates.isEmpty else { return [] }
-    try await run.phase(.selecting(iteration)) {
-      let used = Set(pools.cache.map(InstructionDraft.init))
-      let share = try requests.perIteration + allowance.unusedListChecks() / (method.iterations - 1)
-      let count = min(share, try allowance.unplanned(after: iteration, pools) ?? 0)
-      let candidates = method.candidates(
-        among: requests.candidates.filter { !used.contains($0) }, toSelect: count,
-        iteration: iteration)
-      let selected = try await run.select(
-        count, from: candidates, by: method, iteration: iteration,
-        record: \.instruction.record
-      ) { [inputs] in inputs.requests.greedyAnswer(of: student, to: $0.instruction) }
-      var next = pools
-      next.refresh(with: selected)
-      try run.record([.instructions(Array(next.tuning), iteration: iteration + 1)])
-    }
-    return try run.store.tuningPool(of: iteration + 1, after: pools)
   }
 }
 

@@ -29,6 +29,11 @@ struct InstructionPlan: Codable, Sendable {
     return (requests.augments && method.iterations > 1) || method.judgesShortAnswers
   }
 
+  /// Whether the student chooses the instructions of later iterations from the user's.
+  func selectsByMargin(under method: Method) -> Bool {
+    method.selection == .margin && requests?.candidates.isEmpty == false
+  }
+
   /// The requests that complete the first pool, if the teacher passes its `ListTrial`.
   func firstPoolLists(_ method: Method, _ imported: Pools) -> [AugmentorRequest] {
     guard method.writesAnswers, firstPoolRequests > 0 else { return [] }
@@ -71,7 +76,9 @@ extension Preparation {
     let evaluated = benchmarks + plan.validation
     plan.requests = try requestPlan(
       for: &pool, firstInstructions: firstInstructions, evaluated: evaluated.count)
-    logSelection(of: plan.requests?.perIteration ?? 0, from: plan.requests?.candidates.count ?? 0)
+    let candidates = settings.method.answerGroups(
+      of: (plan.requests?.candidates ?? []).lazy.map(\.instruction))
+    logSelection(of: plan.requests?.perIteration ?? 0, from: candidates.count)
 
     plan.freshImages = try freshImages(for: pool, plan.requests, without: evaluated)
     plan.completeFirstInstructions(

@@ -30,6 +30,9 @@ struct InstructionReport {
     for (place, iteration) in report.iterations.enumerated() {
       report.iterations[place].evaluations = try withReferenceScores(
         iteration.evaluations, on: questions, iteration: iteration.index)
+      if plan.selectsByMargin(under: inputs.settings.method) {
+        report.iterations[place].competition = try competition(in: iteration.index)
+      }
       // Only short answers can be graded, and by default the judge does not see those.
       guard hasJudge, inputs.settings.method.judgesShortAnswers else { continue }
       let check = try AnswerKey(store: store).check(
@@ -37,6 +40,27 @@ struct InstructionReport {
       report.iterations[place].assessment?.judgeTried = check?.pairs
       report.iterations[place].assessment?.judgeRight = check?.pairs == 0 ? nil : check?.agreement
     }
+  }
+
+  private func competition(in iteration: Int) throws -> RunReport.Competition {
+    let instructions = try store.instructions(iteration: iteration)
+    let assessments = try store.assessments(iteration: iteration)
+    let compared = instructions.compactMap { instruction in
+      assessments[instruction.id].flatMap(CompetitionOutcome.init).map {
+        (images: instruction.images, outcome: $0)
+      }
+    }
+    let outcomes = compared.map(\.outcome)
+    let credits = zip(outcomes, groups(ofImages: compared.map(\.images))).map { outcome, group in
+      Estimate.Observation(outcome == .loss ? 0 : 1, group: group)
+    }
+    let sampleSize: Int = try store.value(RunPhase.assessing(iteration).name) ?? 0
+    let bySkill = Dictionary(grouping: instructions) { EvaluationQuestion($0).skill }
+    return RunReport.Competition(
+      skills: bySkill.mapValues(\.count), wins: outcomes.count { $0 == .win },
+      ties: outcomes.count { $0 == .tie }, losses: outcomes.count { $0 == .loss },
+      notCompared: max(outcomes.count, min(sampleSize, instructions.count)) - outcomes.count,
+      winsAndTies: credits.isEmpty ? nil : Estimate(ofCredits: credits))
   }
 
   /// Nil until a fine-tuned student has been validated.

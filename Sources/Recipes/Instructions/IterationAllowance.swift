@@ -34,6 +34,21 @@ struct IterationAllowance {
     try share(after: iteration, pools).map { max(0, try $0 - judgments(in: iteration)) }
   }
 
+  /// How many instructions of an iteration's random share the judge may compare. That only informs
+  /// the user, so it gets at most a tenth of an iteration's requests.
+  func comparisons(in iteration: Int, _ pools: Pools) throws -> Int {
+    let left = try unplanned(after: iteration, pools) ?? 0
+    return min(left, (plan?.perIteration ?? 0) / 10) / method.requestsPerAssessment
+  }
+
+  /// The requests for the instructions that an iteration selects. As many are kept back for each
+  /// later comparison as this iteration's has taken.
+  func selection(in iteration: Int, _ pools: Pools) throws -> Int {
+    let laterIterations = method.iterations - iteration
+    let forJudge = try judgments(in: iteration) * (1 + laterIterations)
+    return max(0, try (unplanned(after: iteration, pools) ?? 0) - forJudge) / laterIterations
+  }
+
   /// The requests that judge and augmentor have got before an iteration's fine-tuning.
   func judgeAndAugmentorRequests(before iteration: Int) throws -> Int {
     let trial = iteration > 1 ? try jobs(.judgeTrial) : 0
@@ -51,6 +66,11 @@ struct IterationAllowance {
       try answers(upTo: earlier, iteration: iteration)
       + judgeAndAugmentorRequests(before: iteration)
     let left = max(0, total - used)
+    // The first pool was drawn for lists. Without them, it would take the later iterations' shares.
+    let hasCandidates = plan?.candidates.isEmpty == false
+    if iteration == 1, hasCandidates, try inputs.store.listTrial()?.hasPairs == false {
+      return try max(0, left - inputs.store.verdictReserve().requests) / method.iterations
+    }
     return try max(left - inputs.store.verdictReserve().requests, left - left / 2)
   }
 

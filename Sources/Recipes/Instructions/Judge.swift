@@ -24,66 +24,108 @@ struct Judge {
     allowance = data.allowance
   }
 
-  /// Records an `Assessment` of each instruction, which `store.assessments(iteration:)` returns.
-  ///
-  /// An instruction is judged as soon as the student has answered it, so that the judge and the
-  /// student work at the same time.
+  /// Records an `Assessment` of each instruction in a sample: see `store.assessments(iteration:)`.
   ///
   /// - Source: Li et al. 2023, section 3.3.2.
   func assessDifficulty(for student: Digest, on pools: Pools, iteration: Int) async throws {
     let scores = try await testedScoreSource(on: pools)
     try await run.phase(.assessing(iteration)) {
-      let instructions = try instructionsToAssess(in: pools, iteration, scores: scores)
-      var assessments = try AssessmentLog(run, iteration: iteration)
-      let unanswered = try run.store.unansweredInstructions()
-      let remaining = instructions.filter {
-        !assessments.contains($0.id) && !unanswered.contains($0.id)
+      var sample = method.instructionsToAssess(in: iteration, pools: pools)
+      if scores != .agreement, let affordable = try allowance.assessments(in: iteration, pools) {
+        sample = try beginning(of: sample, withJudgedAtMost: affordable)
       }
-
-      let studentArray = JobArray.studentAnswers(iteration: iteration)
-      let studentRequests = Requests(studentArray, about: remaining[...]) { [inputs] in
-        inputs.requests.answer(of: student, to: $0, iteration: iteration)
+      try await scoreAnswers(to: sample, by: scores, iteration: iteration, areNeeded: true) {
+        [inputs] in inputs.requests.answer(of: student, to: $0, iteration: iteration)
       }
-      let stream = run.stream(
-        studentRequests, as: Stage("Assessing the student", unit: "instructions"))
-      var pending = PendingAssessments(inputs, scores: scores, iteration: iteration, on: stream)
-      // The status also counts the judgments of those answers that have not arrived yet.
-      let judgmentsPerAnswer = scores == .agreement ? 0 : PresentationOrder.allCases.count
-      stream.dependent = remaining.count * judgmentsPerAnswer
-
-      while let reply = try await stream.next() {
-        let id = InstructionID(Int64(reply.label.index))
-        if reply.label.array == studentArray {
-          stream.dependent -= judgmentsPerAnswer
-          guard let pair = try pair(of: pools[id], with: reply.result) else { continue }
-          if let assessment = assessmentWithoutJudge(of: pair, scores: scores) {
-            try assessments.add(assessment, of: id)
-          } else {
-            pending.askInBothOrders(about: pair)
-          }
-        } else if let assessment = pending.receive(reply) {
-          try assessments.add(assessment, of: id)
-        }
-      }
-      try assessments.flush()
-      try await requireSomeScores(in: assessments, naming: studentRequests)
-      try assessments.finish()
     }
   }
 
-  /// A random sample, which ends where the limit on requests allows no further judgment. It is in
-  /// id order, so that the instructions about an image follow each other and share its KV cache.
-  private func instructionsToAssess(in pools: Pools, _ iteration: Int, scores: ScoreSource)
-    throws -> [Instruction]
+  /// Like `assessDifficulty`, with greedy answers to instructions that the student has neither
+  /// chosen nor been trained on. The phase's fact is the size of the sample.
+  ///
+  /// Nothing depends on the outcome, so neither a limit nor a failing judge ends the run here. The
+  /// judge gets no trial of its own: unless it has passed the verdict's, long answers are left out.
+  ///
+  /// - Parameter sample: in random order.
+  func compare(_ student: Digest, on sample: [Instruction], of pools: Pools, iteration: Int)
+    async throws
   {
-    var sample = method.instructionsToAssess(in: iteration, pools: pools)
-    if scores != .agreement, var remaining = try allowance.assessments(in: iteration, pools) {
-      sample = try sample.prefix { instruction in
-        if try answerForJudge(to: instruction) != nil { remaining -= 1 }
-        return remaining >= 0
+    let _: Int = try await run.phase(.assessing(iteration)) {
+      let scores = try method.verdictScores(after: run.store.verdictReserve().trial)
+      var compared = try sample.filter { try teacher.storedAnswer(to: $0).map(isRefusal) == false }
+      if scores == nil {
+        compared = try compared.filter { try answerForJudge(to: $0) == nil }
+      } else {
+        let affordable = try allowance.comparisons(in: iteration, pools)
+        compared = try beginning(of: compared, withJudgedAtMost: affordable)
+      }
+      try await scoreAnswers(
+        to: compared, by: scores ?? .agreement, iteration: iteration, areNeeded: false
+      ) { [inputs] in inputs.requests.greedyAnswer(of: student, to: $0) }
+      return sample.count
+    }
+  }
+
+  /// Has the student answer the instructions, and records the scores of both models' answers.
+  ///
+  /// An instruction is judged as soon as the student has answered it, so that the judge and the
+  /// student work at the same time.
+  ///
+  /// - Parameters:
+  ///   - areNeeded: whether to throw if a limit is reached, or if too many requests fail.
+  ///   - request: asks the student.
+  private func scoreAnswers(
+    to sample: [Instruction], by scores: ScoreSource, iteration: Int, areNeeded: Bool,
+    request: @escaping (Instruction) -> GenerationRequest
+  ) async throws {
+    var assessments = try AssessmentLog(run, iteration: iteration)
+    let unanswered = try run.store.unansweredInstructions()
+    // In id order, the instructions about an image follow each other, and share its KV cache.
+    let remaining = sample.sorted { $0.id < $1.id }.filter {
+      !assessments.contains($0.id) && !unanswered.contains($0.id)
+    }
+    let byID = Dictionary(uniqueKeysWithValues: remaining.map { ($0.id, $0) })
+
+    let studentArray = JobArray.studentAnswers(iteration: iteration)
+    let studentRequests = Requests(studentArray, about: remaining[...], request)
+    let stream = run.stream(
+      studentRequests, as: Stage("Assessing the student", unit: "instructions"),
+      toleratesFailures: !areNeeded)
+    var pending = PendingAssessments(inputs, scores: scores, iteration: iteration, on: stream)
+    // The status also counts the judgments of those answers that have not arrived yet.
+    let judgmentsPerAnswer = scores == .agreement ? 0 : PresentationOrder.allCases.count
+    stream.dependent = remaining.count * judgmentsPerAnswer
+
+    while let reply = try await stream.next() {
+      let id = InstructionID(Int64(reply.label.index))
+      if reply.label.array == studentArray {
+        stream.dependent -= judgmentsPerAnswer
+        guard let pair = try pair(of: byID[id], with: reply.result) else { continue }
+        if let assessment = assessmentWithoutJudge(of: pair, scores: scores) {
+          try assessments.add(assessment, of: id)
+        } else {
+          pending.askInBothOrders(about: pair)
+        }
+      } else if let assessment = pending.receive(reply) {
+        try assessments.add(assessment, of: id)
       }
     }
-    return sample.sorted { $0.id < $1.id }
+    try assessments.flush()
+    if let limit = stream.limit { try run.store.setFact(Fact.reachedLimit, limit.name) }
+    if areNeeded { try await requireSomeScores(in: assessments, naming: studentRequests) }
+    try assessments.finish()
+  }
+
+  /// The sample up to where the limit on requests allows no further judgment. Going on with only
+  /// the short answers would bias it.
+  private func beginning(of sample: [Instruction], withJudgedAtMost count: Int) throws
+    -> [Instruction]
+  {
+    var remaining = count
+    return try sample.prefix { instruction in
+      if try answerForJudge(to: instruction) != nil { remaining -= 1 }
+      return remaining >= 0
+    }
   }
 
   /// The teacher's answer; nil if it has none, or if the judge is not asked about such an answer.

@@ -70,11 +70,11 @@ extension Preparation {
   }
 }
 
-// MARK: - Validation images that look like training images
+// MARK: - Images that look alike
 
 extension Preparation {
-  /// Of more training or validation images than this, a random sample is compared.
-  private static let comparedImagesMax = 1_000
+  /// Of more images than this, a random sample is compared.
+  static let comparedImagesMax = 1_000
 
   /// Counts the validation images that look like training images, and warns of them. Only identical
   /// files are kept on one side of the split, so a resized copy or the next frame may be on both.
@@ -99,6 +99,14 @@ extension Preparation {
   func controlImages(for validation: Set<Digest>) -> ControlImages {
     let thumbnails = Dictionary(uniqueKeysWithValues: thumbnails(of: validation))
     return ControlImages(Array(validation), thumbnails: thumbnails, seed: settings.method.seed)
+  }
+
+  /// Names each image's group of near-duplicates.
+  func groupsOfLookalikes(among images: Set<Digest>) -> [Digest: String] {
+    let thumbnails = thumbnails(of: images)
+    // Of equal files, the name that a run knows may change when it resumes, so only pixels count.
+    let groups = ComdTasks.groupsOfLookalikes(thumbnails.map { ($0.image.hex, $0.named.thumbnail) })
+    return Dictionary(uniqueKeysWithValues: zip(thumbnails.map(\.image), groups))
   }
 
   /// An image that can no longer be read is left out here, and reported by the phase that needs it.

@@ -53,7 +53,7 @@ extension Preparation {
       log.notice(
         """
         none of the instructions can be answered in a list, so each takes a request. \
-        `--set method.answers_per_request=1` gives the request limit and the epochs that suit that
+        `--set method.answers_per_request=1` gives the defaults that suit that
         """)
       return 0
     }

@@ -50,7 +50,7 @@ struct VerdictJudge {
       try await run.enter(.judging(0))
       var reserve = Reserve(trial: try await testJudge(on: rows, within: available))
       reserve.requests = try run.store.jobCount(of: .validationJudgeTrial)
-      if scores(after: reserve.trial) != nil {
+      if method.verdictScores(after: reserve.trial) != nil {
         // Each iteration's student and the control will answer, too.
         let answers = needy.reduce(0) { $0 + ($1.reference.isShort ? 1 : method.iterations + 2) }
         reserve.requests = min(available, reserve.requests + Self.requestsPerAnswer * answers)
@@ -84,7 +84,7 @@ struct VerdictJudge {
         trial = try await testJudge(on: answers.rows, within: available)
         remaining -= try run.store.jobCount(of: .validationJudgeTrial)
       }
-      guard let scores = scores(after: trial) else { return [] }
+      guard let scores = method.verdictScores(after: trial) else { return [] }
 
       // All answers to a question are judged or none, so that their differences are paired.
       var random = SeededRandom(seed: method.seed, "judged validation questions")
@@ -170,12 +170,14 @@ struct VerdictJudge {
     let trial: JudgeTrialResult? = try run.store.value(RunPhase.checkingJudge.name)
     return trial?.outcome == nil ? nil : trial
   }
+}
 
-  /// How the judge is asked; nil if it has not passed its trial, or is too lenient.
-  private func scores(after trial: JudgeTrialResult?) -> ScoreSource? {
+extension Method {
+  /// How the verdict's judge is asked; nil if it has not passed its trial, or is too lenient.
+  func verdictScores(after trial: JudgeTrialResult?) -> ScoreSource? {
     if trial?.outcome?.isLenient == true { return nil }
-    let scores = method.checksJudge ? trial?.outcome?.used : inputs.settings.method.scores
-    return scores == .agreement ? nil : scores
+    let used = checksJudge ? trial?.outcome?.used : scores
+    return used == .agreement ? nil : used
   }
 }
 

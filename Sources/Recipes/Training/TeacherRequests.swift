@@ -49,15 +49,29 @@ extension RunContext {
   ) async throws -> [Candidate] {
     var margins = Dictionary(uniqueKeysWithValues: candidates.indices.map { ($0, Float(0)) })
     if method.selection != .random, count < candidates.count {
-      let array = JobArray.candidates(iteration: iteration)
-      try await ask(
-        Requests(
-          array, count: candidates.count, record: { record(candidates[$0]) },
-          request: { request(candidates[$0]) }),
-        as: Stage("Selecting training data", unit: "candidates"))
-      // Without logprobs the student's doubt is unknown, and the candidate ranks last.
-      margins = try store.results(of: array).mapValues { $0.margin ?? .infinity }
+      margins = try await self.margins(
+        of: candidates, iteration: iteration, record: record, request: request)
     }
+    let seed = Seeds(run: method.seed).selection(iteration: iteration)
+    return method.selection.select(count, margins: margins, seed: seed).map { candidates[$0] }
+  }
+
+  /// Has the student answer an iteration's candidates.
+  ///
+  /// - Returns: `GenerationResult.margin` by the candidate's index, for those that the student has
+  ///   answered. It is infinite if the answer has no logprobs, so that the candidate ranks last.
+  func margins<Candidate>(
+    of candidates: [Candidate], iteration: Int, record: @escaping (Candidate) -> String?,
+    request: @escaping (Candidate) -> GenerationRequest
+  ) async throws -> [Int: Float] {
+    let array = JobArray.candidates(iteration: iteration)
+    try await ask(
+      Requests(
+        array, count: candidates.count, record: { record(candidates[$0]) },
+        request: { request(candidates[$0]) }),
+      as: Stage("Selecting training data", unit: "candidates"))
+    let margins = try store.results(of: array).filter { candidates.indices.contains($0.key) }
+      .mapValues { $0.margin ?? .infinity }
     let unknown = margins.values.count(where: \.isInfinite)
     if 2 * unknown > margins.count {
       await show(
@@ -66,8 +80,6 @@ extension RunContext {
             + "logprobs, so they are selected last, at random. `method.selection: random` saves "
             + "this work"))
     }
-    let seed = Seeds(run: method.seed).selection(iteration: iteration)
-    let known = margins.filter { candidates.indices.contains($0.key) }
-    return method.selection.select(count, margins: known, seed: seed).map { candidates[$0] }
+    return margins
   }
 }

@@ -17,6 +17,10 @@ package struct RunEnvironment {
   /// Nil if the model cannot be read, which is reported when the models are opened.
   package var parameterCount: (_ model: String) throws -> Int? = { _ in nil }
   package var hasImages: (_ folder: String, _ count: Int) -> Bool = { _, _ in false }
+  /// Counts the file of instructions, at least until it has taken this many requests.
+  package var countInstructions: (RunSettings, _ requests: Int) -> InstructionCount = { _, _ in
+    InstructionCount()
+  }
   /// The name of an endpoint's only model.
   package var servedModel: (EndpointSettings) throws -> String? = { _ in nil }
   /// Replaces the default request limit.
@@ -25,6 +29,14 @@ package struct RunEnvironment {
   package var classifierIterations: Int?
 
   package init(folder: String? = nil) { self.folder = folder }
+}
+
+/// Some of the user's instructions, and the requests that it would take to answer them.
+package struct InstructionCount {
+  package var instructions = 0
+  package var requests = 0
+
+  package init() {}
 }
 
 /// What a default is computed from.
@@ -49,6 +61,28 @@ struct DefaultContext {
   /// Whether the limit leaves too few answers for the paper's batch size.
   fileprivate var hasFewAnswers: Bool {
     !isTask && settings.method.maxTeacherRequests ?? .max < Thresholds.manyRequests
+  }
+
+  /// The user's instructions, if answering all would take at least this many times the limit, so
+  /// that the run could select among them. A judge that the user has asked for rules that out.
+  fileprivate func instructions(beyondLimitTimes factor: Int) -> InstructionCount? {
+    var settings = self.settings
+    guard !isTask, isGiven("data.instructions"), let limit = settings.method.maxTeacherRequests,
+      settings.method.preset != .paper, settings.judge == nil,
+      given("method.scores") ?? ScoreSource.agreement == .agreement,
+      given("method.answers") != AnswerSource.references,
+      settings.data.instructionsLimit ?? .max >= factor * limit
+    else { return nil }
+    settings.turns = given("method.turns") ?? settings.turns
+    let count = environment.countInstructions(settings, factor * limit)
+    return count.requests >= max(1, factor * limit) ? count : nil
+  }
+
+  /// Whether a request has several answers. If the user's instructions use up the limit, the
+  /// teacher writes none, so that depends on how many of them share an image.
+  fileprivate var hasAnswerLists: Bool {
+    guard settings.method.usesAnswerLists else { return false }
+    return instructions(beyondLimitTimes: 1).map { $0.instructions >= 2 * $0.requests } ?? true
   }
 
   /// Whether a student that is large enough gets LoRA.
@@ -183,10 +217,17 @@ extension DefaultValue<Int> {
 }
 
 extension DefaultValue<SelectionRule> {
-  static let selection = derived(
-    "margin if comd chooses several iterations for a classifier, otherwise random"
+  static let selection = chosen(
+    """
+    margin for several iterations on more instructions than the limit covers, or if comd chooses \
+    several iterations for a classifier; otherwise random
+    """
   ) { context in
-    guard context.settings.classifier != nil else { return .random }
+    guard context.settings.classifier != nil else {
+      let selects =
+        context.settings.method.iterations > 1 && context.instructions(beyondLimitTimes: 1) != nil
+      return selects ? .margin : .random
+    }
     let choseSeveral =
       !context.isGiven("method.iterations") && context.settings.method.iterations > 1
     return choseSeveral || context.environment.classifierIterations != nil ? .margin : .random
@@ -215,7 +256,7 @@ extension DefaultValue<Int> {
     """
   ) { context in
     guard context.hasFewAnswers else { return context.isTask ? 8 : 16 }
-    return context.settings.method.usesAnswerLists ? 2 : 4
+    return context.hasAnswerLists ? 2 : 4
   }
 
   static let virtualRanks = chosen(
@@ -230,8 +271,8 @@ extension DefaultValue<Int> {
     \(Thresholds.manyRequests) requests; otherwise 1
     """
   ) { context in
-    let method = context.settings.method
-    return context.hasFewAnswers && method.iterations == 1 && !method.usesAnswerLists ? 2 : 1
+    context.hasFewAnswers && context.settings.method.iterations == 1 && !context.hasAnswerLists
+      ? 2 : 1
   }
 
   static let fineTuningSteps = chosen(

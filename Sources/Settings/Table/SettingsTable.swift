@@ -218,7 +218,7 @@ public struct SettingsTable: Sendable {
     default: .iterations, paper: 4, flag: SettingFlag("iterations", "count", in: .plan),
     help: """
       The number of rounds of asking the teacher and training. Without \(key: "task.prompt"), 2 or \
-      more run the competitive loop, in which the student's failures decide what is asked next.
+      more run the competitive loop, in which the student decides what is asked next.
       """)
   public let selection = Setting<SelectionRule>(
     "method.selection", .oneOf, in: .member(\.method.selection), default: .selection,

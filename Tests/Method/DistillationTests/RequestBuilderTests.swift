@@ -69,11 +69,13 @@ struct RequestBuilderTests {
     #expect(request.prompt.images == [digest(9)])
   }
 
-  @Test("is greedy if it measures the student's uncertainty")
+  @Test("is greedy and short if it measures the student's uncertainty")
   func greedy() throws {
-    let request = try builder().greedyAnswer(of: student, to: question)
-    #expect(
-      request == (try builder(temperature: 0).answer(of: student, to: question, iteration: 2)))
+    let request = try builder().scoring(of: question, by: student)
+    var answer = try builder(temperature: 0).answer(of: student, to: question, iteration: 2)
+    #expect(answer.sampling.maxTokens > 16)
+    answer.sampling.maxTokens = 16
+    #expect(request == answer)
     #expect(request.sampling.temperature == 0 && request.sampling.seed == 0)
   }
 

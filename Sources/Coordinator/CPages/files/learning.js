@@ -81,6 +81,7 @@ export function showAccuracy({ report, history }) {
   show(at("changes"), changeTable(changes(report)))
   show(at("iteration-table"), iterationTable(iterations))
   show(at("iteration-charts"), charts(history, iterations))
+  show(at("competition"), competition(iterations.filter(iteration => iteration.competition)))
 }
 
 function changeTable(kinds) {
@@ -119,7 +120,9 @@ function iterationTable(iterations) {
   const results = (iterations, subject) =>
     sets.map(set => share(evaluations(iterations, subject, set).at(-1)?.accuracy))
   const lines = iterations.map(iteration => {
-    const { index, pools, assessment, augmentation, tuning } = iteration
+    const { index, pools, augmentation, tuning } = iteration
+    // A competition has a table of its own.
+    const assessment = iteration.competition ? null : iteration.assessment
     return [index || "baseline", some(pools?.tuning), some(pools?.cache),
       some(assessment?.judged), some(assessment?.difficult),
       share(assessment?.judged ? assessment.order_consistent : null), some(augmentation?.accepted),
@@ -158,6 +161,52 @@ function resultLines(iterations, set) {
     rows: evaluations(iterations, "student", set).map(each => [each.iteration, percentage(each),
       percentage(blind.find(other => other.iteration === each.iteration)), teacher]),
   }
+}
+
+/** How a student that chooses its instructions does against the teacher, and what it chooses. */
+function competition(iterations) {
+  if (!iterations.length) return []
+  const outcomes = iterations.map(({ index, competition: each }) => [
+    index, ...[each.wins, each.ties, each.losses].map(number), share(each.wins_and_ties?.value),
+    number(each.not_compared)])
+  const skills = skillCounts(iterations)
+  return [
+    h("h2", "The competition"),
+    h("p", "In each iteration, the student is compared with the teacher on a random share of the "
+      + "new instructions, before it is fine-tuned on them. The first iteration's instructions "
+      + "are random, and the student chooses most of the later ones."),
+    table("the student against the teacher",
+      ["iteration", "wins", "ties", "losses", "wins and ties", "not compared"], outcomes),
+    h("div.charts",
+      iterations.length > 1 && figure("Wins and ties (%)", outcomeLines(iterations),
+        h("p.legend", outcomeNames.map((name, place) => h(`span.line-${place + 1}`, name)))),
+      h("figure", h("figcaption", "New instructions by skill"), skillBars(skills, iterations))),
+  ]
+}
+
+const outcomeNames = ["student", "upper 95 % bound", "lower 95 % bound"]
+
+const outcomeLines = iterations => ({
+  labels: ["iteration", ...outcomeNames], range: [0, 104], isWhole: true,
+  rows: iterations.map(({ index, competition: { wins_and_ties: estimate } }) =>
+    [index, ...["value", "upper", "lower"].map(key => estimate ? 100 * estimate[key] : null)]),
+})
+
+/** The eight most frequent skills, each with its new instructions in each iteration. */
+function skillCounts(iterations) {
+  const bySkill = iterations.map(({ competition }) => new Map(Object.entries(competition.skills)))
+  const sum = counts => counts.reduce((total, each) => total + each, 0)
+  return [...new Set(bySkill.flatMap(skills => [...skills.keys()]))]
+    .map(name => ({ name, counts: bySkill.map(skills => skills.get(name) ?? 0) }))
+    .sort((a, b) => sum(b.counts) - sum(a.counts)).slice(0, 8)
+}
+
+function skillBars(skills, iterations) {
+  const max = Math.max(1, ...skills.flatMap(skill => skill.counts))
+  return table("new instructions by skill",
+    ["skill", ...iterations.map(({ index }) => iterationName(index))],
+    skills.map(({ name, counts }) => [name, ...counts.map(value =>
+      [number(value), " ", h("progress.count", { value, max, "aria-hidden": "true" })])]))
 }
 
 /** The loss of all training runs in sequence, with a marker at the start of each. */

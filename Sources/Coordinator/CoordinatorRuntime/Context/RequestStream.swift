@@ -1,4 +1,4 @@
-import ComdCoordinatorCore
+package import ComdCoordinatorCore
 package import ComdDomain
 import ComdStore
 
@@ -17,7 +17,7 @@ package final class RequestStream {
   package var dependent = 0
 
   /// The limit that has declined requests; nil if none has.
-  private(set) var limit: ReachedLimit?
+  package private(set) var limit: ReachedLimit?
   /// How many requests were declined or quarantined.
   private(set) var missing = 0
 

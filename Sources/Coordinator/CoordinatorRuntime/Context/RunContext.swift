@@ -133,11 +133,17 @@ package final class RunContext {
 
   /// Returns the replies to these requests as they arrive, so that a recipe can add requests that
   /// depend on them while the others are still running. Stored replies are returned, too.
-  package func stream(_ list: Requests, as stage: Stage = Stage("Answering")) -> RequestStream {
+  ///
+  /// - Parameter toleratesFailures: whether any number of the requests may be quarantined, or be
+  ///   declined by a limit.
+  package func stream(
+    _ list: Requests, as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false
+  ) -> RequestStream {
     var stage = stage
     stage.total = list.positions.count
     return RequestStream(
-      [list], as: stage, in: self, usesRepliesAtOnce: true, toleratesFailures: false, maxMissing: 0)
+      [list], as: stage, in: self, usesRepliesAtOnce: true, toleratesFailures: toleratesFailures,
+      maxMissing: toleratesFailures ? .max : 0)
   }
 
   /// How the jobs of the current phase have ended, with the records that `lists` name for them.

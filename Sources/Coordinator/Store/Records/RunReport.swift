@@ -1,4 +1,5 @@
 package import ComdDomain
+package import ComdEvaluation
 package import Foundation
 package import ComdTasks
 
@@ -41,6 +42,8 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var pools: Pools?
     /// The candidates that the student answered, to select the next iteration's instructions.
     package var candidates: Int?
+    /// Absent unless the student chooses its instructions.
+    package var competition: Competition?
     /// The student's score on the first evaluation set.
     package var evaluation: Evaluation?
     /// All subjects' scores on all evaluation sets.
@@ -48,7 +51,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
     /// The names in JSON, which other programs read.
     private enum CodingKeys: String, CodingKey {
-      case index, assessment, augmentation, pools, candidates, evaluation, evaluations
+      case index, assessment, augmentation, pools, candidates, competition, evaluation, evaluations
       case fineTuning = "tuning"
     }
   }
@@ -83,6 +86,32 @@ package struct RunReport: Codable, Equatable, Sendable {
     /// correct, and the fraction of these cases in which the judge preferred that model.
     package var judgeTried: Int?
     package var judgeRight: Double?
+  }
+
+  /// What is new in an iteration, and how the student has done on the random share of that before
+  /// it was fine-tuned on it.
+  package struct Competition: Codable, Equatable, Sendable {
+    /// The iteration's new instructions, by skill.
+    package var skills: [String: Int]
+    package var wins: Int
+    package var ties: Int
+    package var losses: Int
+    /// The rest of the random share, such as long answers for which there was no judge.
+    package var notCompared: Int
+    /// The fraction of wins and ties, with its 95 % interval; absent if nothing was compared.
+    package var winsAndTies: Estimate?
+
+    package init(
+      skills: [String: Int], wins: Int, ties: Int, losses: Int, notCompared: Int,
+      winsAndTies: Estimate?
+    ) {
+      self.skills = skills
+      self.wins = wins
+      self.ties = ties
+      self.losses = losses
+      self.notCompared = notCompared
+      self.winsAndTies = winsAndTies
+    }
   }
 
   /// The test of the judge before the first assessment.
