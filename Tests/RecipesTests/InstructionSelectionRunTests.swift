@@ -24,7 +24,7 @@ extension Outcome {
 @Suite("A run with more instructions than requests", .timeLimit(.minutes(5)))
 struct InstructionSelectionRunTests {
   /// Each of three iterations takes 16 of 100 instructions, of which 2 stay random. The higher an
-  /// instruction's number, the less certain the student is. From 50 on, it is also wrong.
+  /// instruction's number, the less certain the student is. It is wrong on the odd ones.
   private func finished(
     _ rule: SelectionRule, hasLogprobs: Bool = true, failingAt failing: Int? = nil
   ) async throws -> (run: MemoryRun, outcome: Outcome) {
@@ -36,7 +36,8 @@ struct InstructionSelectionRunTests {
     run.workers.reply = { job in
       guard let number = job.question else { return nil }
       if job.role == .student, number == failing { return nil }
-      var result = GenerationResult(saying: job.role == .student && number >= 50 ? "no" : "yes")
+      let isWrong = job.role == .student && !number.isMultiple(of: 2)
+      var result = GenerationResult(saying: isWrong ? "no" : "yes")
       if hasLogprobs { result.logprobs = [-1 - Float(number)] }
       return result
     }
@@ -67,12 +68,14 @@ struct InstructionSelectionRunTests {
       #expect(Set(jobs.map(\.request.model)) == [run.events.plans[iteration - 1].model])
 
       let competition = outcome.competitions[iteration - 1]
-      let ties = share.count { $0 < 50 }
+      let ties = share.count { $0.isMultiple(of: 2) }
       #expect([competition.wins, competition.ties, competition.losses] == [0, ties, 2 - ties])
       #expect(competition.winsAndTies?.value == Double(ties) / 2)
       #expect(competition.skills == ["other": 16])
     }
     #expect(outcome.assessments[0].count == 2)
+    let checked = outcome.competitions.dropFirst()
+    #expect(checked.contains { $0.ties > 0 } && checked.contains { $0.losses > 0 })
   }
 
   @Test("does not ask the student if it selects at random")
