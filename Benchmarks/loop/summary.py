@@ -91,6 +91,20 @@ def row(line, images):
     return cells + [line.get(key, "") for key in keys]
 
 
+def gain_over_seeds(grades, baseline, images):
+    """Describes the mean gain on the seeds that both have; None if they share none.
+
+    Args:
+        grades: by seed, as a string of 0 and 1. So is `baseline`.
+    """
+    seeds = sorted(grades.keys() & baseline.keys())
+    if not seeds:
+        return None
+    pairs = [(grades[seed], baseline[seed]) for seed in seeds]
+    mean, lower, upper = (100 * value for value in paired_difference(pairs, images))
+    return f"seeds {seeds}: {mean:+.1f} points (95 % interval {lower:+.1f} to {upper:+.1f})"
+
+
 def comparisons(lines, images):
     """Yields a sentence for each arm that shares a seed with plain distillation."""
     grades = collections.defaultdict(dict)
@@ -101,11 +115,8 @@ def comparisons(lines, images):
         for arm in (arm for arm in grades if arm not in baselines):
             if ("wrong" in arm) != ("wrong" in baseline):
                 continue
-            if seeds := sorted(grades[arm].keys() & grades[baseline].keys()):
-                pairs = [(grades[arm][seed], grades[baseline][seed]) for seed in seeds]
-                mean, lower, upper = (100 * value for value in paired_difference(pairs, images))
-                interval = f"95 % interval {lower:+.1f} to {upper:+.1f}"
-                yield f"{arm} minus {baseline}, seeds {seeds}: {mean:+.1f} points ({interval})"
+            if gain := gain_over_seeds(grades[arm], grades[baseline], images):
+                yield f"{arm} minus {baseline}, {gain}"
 
 
 def text(lines, images):

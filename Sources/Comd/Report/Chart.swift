@@ -68,21 +68,22 @@ func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double
   return frame.figure(title, body, legend: lines.map(\.name))
 }
 
-/// Groups of bars as inline SVG: one group for each label, one bar for each name.
-func barChart(_ title: String, labels: [String], names: [String], values: [[Double]]) -> String {
+/// Groups of bars of counts, as inline SVG: one group for each label, one bar for each name.
+func barChart(_ title: String, labels: [String], names: [String], counts: [[Int]]) -> String {
   guard !labels.isEmpty, !names.isEmpty else { return "" }
-  let frame = ChartFrame(upper: roundedUp(values.joined().max() ?? 1), tick: short)
+  let gridStep = roundedUp(Double(counts.joined().max() ?? 0) / 4).rounded(.up)
+  let frame = ChartFrame(upper: 4 * gridStep) { String(format: "%.0f", $0) }
   var body = ""
   let group = frame.plotWidth / Double(labels.count)
   let bar = group * 0.8 / Double(names.count)
   for (place, label) in labels.enumerated() {
     let start = frame.left + Double(place) * group + group * 0.1
-    for (index, value) in values[place].enumerated() {
-      let top = frame.y(value)
+    for (index, count) in counts[place].enumerated() {
+      let top = frame.y(Double(count))
       body += String(
         format: "<rect class=\"bar s%d\" x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\">",
         index % 8, start + Double(index) * bar, top, max(1, bar - 1), frame.bottom - top)
-      body += "<title>\(escaped(names[index])): \(short(value))</title></rect>"
+      body += "<title>\(escaped(names[index])): \(count)</title></rect>"
     }
     body += frame.label(label, x: start + group * 0.4)
   }

@@ -42,7 +42,7 @@ struct CompetitionSection {
     let chosen = barChart(
       "New instructions by iteration and skill", labels: iterations.map { "\($0.index)" },
       names: skills.map(\.name),
-      values: iterations.indices.map { place in skills.map { Double($0.counts[place]) } })
+      counts: iterations.indices.map { place in skills.map { $0.counts[place] } })
     return """
       <h2>The competition</h2>
       <p>\(escaped(Self.explanation))</p>

@@ -126,7 +126,7 @@ private func charts(_ report: RunReport) -> [String] {
     guard report.assessesDifficulty else { return "" }
     return barChart(
       title, labels: iterations.map { "\($0.index)" }, names: names,
-      values: iterations.map { counts($0).map { Double($0 ?? 0) } })
+      counts: iterations.map { counts($0).map { $0 ?? 0 } })
   }
   let first = report.setsBesideVerdict.first
   let evaluations = first?.student ?? []
