@@ -49,6 +49,7 @@ ARMS = {
     "lists": [],
     "plain": [*ONE_ANSWER, "--iterations", 1],
     "selection": ["--iterations", 3],
+    "restarts": ["--iterations", 4],
     "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }

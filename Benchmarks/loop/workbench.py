@@ -260,6 +260,11 @@ class Workbench:
         Args:
             shown: the image that the student sees in place of each question's own.
         """
+
+        def truth(question):
+            # A question that was written about another image may have no answer for this one.
+            return self.truth(question) or "N/A"
+
         shown = shown or {question.image: question.image for question in questions}
         folder = self.work / "answers" / name
         folder.mkdir(parents=True, exist_ok=True)
@@ -267,7 +272,7 @@ class Workbench:
             {
                 "image": str(self.benchmark.images[shown[question.image]]),
                 "question": question.text,
-                "answer": self.truth(question),
+                "answer": truth(question),
             }
             for question in questions
         ]
@@ -279,7 +284,7 @@ class Workbench:
         (replies,) = (folder / "replies").glob("*.jsonl")
         answers = []
         for question, reply in zip(questions, benchmarks.read_lines(replies), strict=True):
-            is_correct = matches(reply["answer"], self.truth(question))
+            is_correct = matches(reply["answer"], truth(question))
             answers.append(Answer(question, is_correct, reply["logprob"]))
         return answers
 
