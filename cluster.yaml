@@ -138,9 +138,10 @@ method:
   # paper.
   # max_teacher_requests:
   # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
-  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 for a
-  # classifier with at least 1000 requests and 4 images per request; in `comd label`, a
-  # classifier continues as long as that saves requests; 4 with the preset paper.
+  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 for at
+  # least 800 requests and twice as many single questions with short answers; 4 for a classifier
+  # with at least 1000 requests and 4 images per request; in `comd label`, a classifier
+  # continues as long as that saves requests; 4 with the preset paper.
   # iterations:
   # How later iterations choose what the teacher answers: at random, or where the student is
   # least sure (margin). One of: random, margin. Default: margin for several iterations on more
@@ -229,12 +230,12 @@ pretrain:
   # trainable: projector
   # The number of samples in a step, over all workers.
   # batch_size: 16
+  # The number of passes over the training data.
+  # num_train_epochs: 1
   # The peak learning rate.
   # learning_rate: 0.002
   # The fraction of the steps over which the learning rate rises. Cosine decay follows.
   # warmup_ratio: 0.03
-  # The number of passes over the training data.
-  # num_train_epochs: 1
   # Raises the number of epochs, up to 5, until training has this many steps. Default: 150 for a
   # task, unless the epochs are given.
   # min_steps:
@@ -281,17 +282,17 @@ finetune:
   # under a limit below 10000 requests 2 with lists of answers, and 4 without; 16 with the
   # preset paper.
   # batch_size:
-  # The peak learning rate. Default: with LoRA, 1e-3 for a task and 5e-4 for instructions;
-  # without LoRA, 5e-5 and 2e-5. A task's student that is too small for LoRA keeps 1e-3; 2e-05
-  # with the preset paper.
+  # The number of passes over the training data. Default: 1, but for instructions without lists
+  # of answers, under a limit below 10000 requests: 2 for one iteration, and 3 for selection by
+  # margin with LoRA; 1 with the preset paper.
+  # num_train_epochs:
+  # The peak learning rate. Default: with LoRA, 1e-3 for a task and 5e-4 for instructions, or
+  # 2.5e-4 for selection by margin with 3 epochs or more; without LoRA, 5e-5 and 2e-5. A task's
+  # student that is too small for LoRA keeps 1e-3; 2e-05 with the preset paper.
   # learning_rate:
   # The fraction of the steps over which the learning rate rises. Cosine decay follows. Default:
   # 0.05 for a task or with LoRA, otherwise 0.03; 0.03 with the preset paper.
   # warmup_ratio:
-  # The number of passes over the training data. Default: 2 for one iteration on instructions
-  # without lists of answers, under a limit below 10000 requests; otherwise 1; 1 with the preset
-  # paper.
-  # num_train_epochs:
   # Raises the number of epochs, up to 5, until training has this many steps. Default: unless
   # the epochs are given, 150 for a task, and otherwise 15 under a limit below 10000 requests; 0
   # with the preset paper.

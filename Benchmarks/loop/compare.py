@@ -48,7 +48,6 @@ LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
     "lists": [],
     "plain": [*ONE_ANSWER, "--iterations", 1],
-    "selection": ["--iterations", 3],
     "restarts": ["--iterations", 4],
     "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
@@ -56,7 +55,13 @@ ARMS = {
 SEEDS = {
     "annotated": {"lists": [1, 2], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
     "indoor": {"lists": [1], "loop": [1], "plain": [1]},
-    "mixed": {"selection": [1, 2, 3], "plain": [1, 2, 3]},
+    "mixed": {"restarts": [1, 2, 3], "plain": [1, 2, 3]},
+}
+# The fine-tuning of an arm, unless --finetune is given. `restarts` has comd's defaults for the
+# mixed questions, and plain distillation needs eight epochs for as many tokens.
+FINE_TUNING = {
+    ("mixed", "restarts"): {"num_train_epochs": 3, "learning_rate": 2.5e-4},
+    ("mixed", "plain"): {"num_train_epochs": 8, "learning_rate": 2.5e-4},
 }
 # What all arms of a benchmark add to the command line.
 BENCHMARK_OPTIONS = {"mixed": [*ONE_TILE, "--max-teacher-requests", 1200]}
@@ -116,12 +121,10 @@ def earlier_student(bench, key, report, questions):
 def measure(bench, key, questions):
     if key["arm"] == "untrained":
         return grades(bench, bench.untrained_student(), questions, f"untrained-{key['questions']}")
-    before = workbench.cpu_minutes()
     report = train(bench, key, run_name(key))
-    after = workbench.cpu_minutes()
     verdict = report["instruction_verdict"]
     line = costs(report) | {"verdict": verdict["overall"], "curve": verdict["curve"]}
-    line["cpu_minutes"] = round(after - before, 1)
+    line["cpu_minutes"] = bench.cpu_minutes(run_name(key))
     line["teacher"] = bench.usage(run_name(key))
     line["text_only"] = text_only.grades(bench, bench.work / run_name(key), questions)
     student = bench.work / run_name(key) / "student"
@@ -129,7 +132,7 @@ def measure(bench, key, questions):
     if bench.teacher is not bench.benchmark:
         trained = text_only.training_questions(bench, bench.work / run_name(key))
         line["wrong_answers"] = sum(each.image in bench.teacher.wrong_answers for each in trained)
-    elif key["questions"] == "test" and key["arm"] == "selection":
+    elif key["questions"] == "test" and key["arm"] == "restarts":
         line["earlier_student"] = earlier_student(bench, key, report, questions)
     # Each of the mixed questions has an image of its own, so a control would double the grading.
     if key["questions"] == "test" and bench.benchmark.name != "mixed":
@@ -163,9 +166,7 @@ def parse_arguments():
     parser.add_argument("--arms", nargs="+", choices=ARMS, help="default: those of the benchmark")
     parser.add_argument("--seeds", nargs="+", type=int, help="default: those of each arm")
     parser.add_argument("--questions", choices=["test", "development"], default="test")
-    parser.add_argument(
-        "--finetune", type=json.loads, default={}, help="other settings for fine-tuning, as JSON"
-    )
+    parser.add_argument("--finetune", type=json.loads, help="settings for fine-tuning, as JSON")
     parser.add_argument("--limit", type=int, help="another limit on requests")
     parser.add_argument(
         "--wrong-teacher",
@@ -188,7 +189,7 @@ def main():
         lines = benchmarks.read_lines(arguments.results) if arguments.results.exists() else []
         return [line for line in lines if line | scope == line]
 
-    variant = {"finetune": arguments.finetune}
+    variant = {}
     if arguments.images != benchmarks.TRAINING_IMAGES:
         variant["images"] = arguments.images
     if arguments.limit:
@@ -201,8 +202,11 @@ def main():
     seeds = SEEDS[arguments.benchmark]
     runs = [] if arguments.arms else [{"arm": "untrained", "seed": None, "finetune": {}}]
     for arm in arguments.arms or seeds:
+        finetune = arguments.finetune
+        if finetune is None:
+            finetune = FINE_TUNING.get((arguments.benchmark, arm), {})
         for seed in arguments.seeds or seeds.get(arm, [1]):
-            runs.append({"arm": arm, "seed": seed} | variant)
+            runs.append({"arm": arm, "seed": seed, "finetune": finetune} | variant)
     for run in runs:
         key = scope | run
         if run_name(key) not in map(run_name, recorded()):

@@ -91,7 +91,7 @@ class Trial:
         ]
 
     def select(self, count, answers):
-        """Writes lists about a random share, and about the images with the least certain answers."""
+        """Writes lists about a random share, and about the least certain images."""
         share = math.ceil(RANDOM_SHARE * count)
         self.write_lists(self.unused[:share])
         by_image = mean_uncertainty(answers, lambda question: question.image)

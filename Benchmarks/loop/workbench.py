@@ -223,11 +223,13 @@ class Workbench:
         """Calls `comd run` while the stand-in is served at `url`, and returns the run's folder."""
         folder = self.work / name
         teacher = list_stand_in.ListStandIn(self.teacher)
+        before = cpu_minutes()
         try:
             with stand_in.serving(teacher, self.port), self._sharing_features(folder):
                 self.call("run", "--dir", folder, *options)
         finally:
             write_lines(self.work / f"{name}.usage.jsonl", [teacher.usage], mode="a")
+            write_lines(self.work / f"{name}.cpu.jsonl", [cpu_minutes() - before], mode="a")
         return folder
 
     def earlier_student(self, name, iteration):
@@ -253,6 +255,10 @@ class Workbench:
         """The images and tokens that the stand-in has read and written for a run."""
         starts = benchmarks.read_lines(self.work / f"{name}.usage.jsonl")
         return dict(sum(map(collections.Counter, starts), collections.Counter()))
+
+    def cpu_minutes(self, name):
+        """The CPU time of a run, over all of its starts."""
+        return round(sum(benchmarks.read_lines(self.work / f"{name}.cpu.jsonl")), 1)
 
     def grade(self, student, questions, name, shown=None):
         """The student's answers to the questions. They are kept under `name`, and reused.

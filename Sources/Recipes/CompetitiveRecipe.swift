@@ -29,7 +29,8 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
   let verdictJudge = VerdictJudge(run, inputs, data: data)
 
   // Section 3.2: pretraining on filtered captions aligns the projector.
-  var student = try await trainer.pretrainProjector(of: inputs.models.student)
+  let pretrained = try await trainer.pretrainProjector(of: inputs.models.student)
+  var student = pretrained
   try await evaluator.evaluate(student, after: 0)
   try await verdictJudge.reserveRequests()
 
@@ -52,8 +53,9 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     }
 
     // The student is fine-tuned on the answers to D_C (paper: D_T), with the loss on the answer
-    // tokens only (eq. 1 to 3).
-    student = try await trainer.fineTune(student, iteration: iteration) { skips in
+    // tokens only (eq. 1 to 3). One that chooses its instructions gets new LoRA adapters each time.
+    let initial = data.restartsFineTuning ? pretrained : student
+    student = try await trainer.fineTune(initial, iteration: iteration) { skips in
       try teacher.trainingAnswers(to: pools, noting: &skips)
     }
 

@@ -119,6 +119,41 @@ struct RunOptionsTests {
     }
   }
 
+  @Test("let the student choose by default among twice as many short questions as it may ask")
+  func instructionSelectionByDefault() throws {
+    let folder = try TemporaryFolder()
+    func resolved(
+      instructions: Int = 1_600, perImage: Int = 1, question: String = "Is it red?",
+      reporter: Reporter = .silent, _ change: (inout RunOptions) -> Void = { _ in }
+    ) throws -> String {
+      let records = (0..<instructions).map {
+        #"{"image": "\#($0 / perImage).png", "question": "\#(question)"}"#
+      }
+      var options = options
+      options.instructions = try folder.write("log.jsonl", records.joined(separator: "\n"))
+      options.maxTeacherRequests = 800
+      options.set("finetune.lora", to: "true")
+      change(&options)
+      let settings = try resolve(options, reporter).settings
+      let plan = "\(settings.method.iterations) \(settings.method.selection)"
+      return "\(plan), \(settings.finetune.epochs) × \(settings.finetune.learningRate)"
+    }
+    let plain = "1 random, 2 × 0.0005"
+    let events = Mutex("")
+    let reporter = Reporter { event in events.withLock { $0 += "\(event)" } }
+    #expect(try resolved(reporter: reporter) == "4 margin, 3 × 0.00025")
+    #expect(events.withLock { $0.contains("chooses among your instructions") })
+    #expect(try resolved(instructions: 1_599) == plain)
+    #expect(try resolved { $0.maxTeacherRequests = 799 } == plain)
+    #expect(try resolved { $0.selection = .random } == plain)
+    #expect(try resolved { $0.iterations = 1 } == plain)
+    #expect(try resolved(question: "Describe the image.") == plain)
+    #expect(try resolved(instructions: 3_200, perImage: 2) == "1 random, 1 × 0.0005")
+
+    // Without LoRA, the student continues, and sees the earlier answers again.
+    #expect(try resolved { $0.set("finetune.lora", to: "false") } == "4 margin, 1 × 2e-05")
+  }
+
   @Test("of a task mean what the same keys of a config file mean")
   func task() throws {
     try expect("data: { images: /photos }\ntask: { prompt: Why? }") { $0.prompt = "Why?" }

@@ -144,6 +144,7 @@ struct ReportTests {
     let page = reportPage(report)
     #expect(page.contains("wins and ties: 70 %") && page.contains("&lt;b&gt;: 40"))
     #expect(!page.contains("<b>") && !page.contains("Instructions by difficulty"))
+    #expect(page.contains(">30</text>") && !page.contains(">30.0</text>"))
   }
 
   @Test("that is invalid is rejected with the path")

@@ -78,6 +78,25 @@ struct InstructionSelectionRunTests {
     #expect(checked.contains { $0.ties > 0 } && checked.contains { $0.losses > 0 })
   }
 
+  @Test(
+    "trains new adapters in each iteration if the student chooses, and learns from all answers",
+    arguments: [
+      ("selection: margin", true, true), ("selection: margin", false, false),
+      ("selection: random", true, false),
+      ("selection: margin, preset: paper, scores: agreement", true, false),
+    ])
+  func restarts(method: String, usesLoRA: Bool, restarts: Bool) async throws {
+    let inputs = try TinyInputs(
+      instructions: 100, data: "validation_size: 0,",
+      method: "iterations: 3, max_teacher_requests: 48, \(method)",
+      extra: "finetune: { lora: \(usesLoRA) }")
+    let run = try MemoryRun(inputs)
+    let students = try await run.finish().students.map(\.model)
+    let initial = run.events.plans.map(\.model)
+    #expect(Set(students + initial.prefix(1)).count == 4)
+    #expect(initial.dropFirst() == (restarts ? [initial[0], initial[0]] : students.dropLast()))
+  }
+
   @Test("does not ask the student if it selects at random")
   func random() async throws {
     let (run, outcome) = try await finished(.random)

@@ -101,12 +101,16 @@ extension RunOptions {
   private func reportChoices(_ resolved: ResolvedSettings, _ reporter: Reporter) {
     let settings = resolved.settings
     let table = SettingsTable.shared
-    if settings.classifier != nil, settings.method.iterations > 1,
+    if settings.method.selection == .margin, settings.method.iterations > 1,
       resolved.chosenDefaults.contains(table.iterations.key), defaults.classifierIterations == nil
     {
+      let choice =
+        settings.classifier == nil
+        ? "the student chooses among your instructions"
+        : "the classifier chooses its training images"
       reporter.info(
-        "the classifier chooses its training images, which takes longer but makes it more "
-          + "accurate; for a random sample, pass --iterations 1")
+        "\(choice), which takes longer but makes it more accurate; for a random sample, pass "
+          + "--iterations 1")
     }
     // With the default prompts, SmolVLM-500M writes answers or single words, not instructions.
     guard settings.task == nil, settings.endpoints[.teacher] == nil, settings.prompts == nil,
@@ -148,6 +152,7 @@ extension InstructionCount {
       self.requests = settings.method.answerGroups(of: read).count
     }
     instructions = read.count
+    shortAnswers = read.count(where: \.expectsShortAnswer)
   }
 
   /// The digest of an image's name stands for that of its content.

@@ -41,7 +41,7 @@ public struct QuestionList: Hashable, Sendable {
 extension Instruction {
   /// Whether a few words are likely to answer it. A description or an explanation is better if it
   /// has a reply to itself.
-  private var expectsShortAnswer: Bool {
+  public var expectsShortAnswer: Bool {
     type != .detail && type != .complexReasoning
       && !["description", "reasoning"].contains(keywordSkill(of: text))
   }

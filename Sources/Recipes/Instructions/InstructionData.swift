@@ -22,6 +22,16 @@ struct InstructionData {
 
   var selectsByMargin: Bool { plan.selectsByMargin(under: method) }
 
+  /// Whether each iteration fine-tunes the initial student, instead of the previous iteration's.
+  ///
+  /// A student that continues overfits the first answers, and is then confident where it is wrong,
+  /// so that its margins miss those errors. That was measured with LoRA: see docs/log/loop.md.
+  ///
+  /// - Source: Ash and Adams 2020, On Warm-Starting Neural Network Training.
+  var restartsFineTuning: Bool {
+    selectsByMargin && method.trainsOnAllInstructions && inputs.settings.finetune.adapters != nil
+  }
+
   var allowance: IterationAllowance { IterationAllowance(inputs: inputs, plan: plan.requests) }
 
   /// Nil if the run has no validation questions.

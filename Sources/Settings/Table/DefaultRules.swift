@@ -35,8 +35,13 @@ package struct RunEnvironment {
 package struct InstructionCount {
   package var instructions = 0
   package var requests = 0
+  /// The instructions that a few words are likely to answer.
+  package var shortAnswers = 0
 
   package init() {}
+
+  /// Whether a request has two answers or more, on average.
+  fileprivate var hasLists: Bool { instructions >= 2 * requests }
 }
 
 /// What a default is computed from.
@@ -82,7 +87,22 @@ struct DefaultContext {
   /// teacher writes none, so that depends on how many of them share an image.
   fileprivate var hasAnswerLists: Bool {
     guard settings.method.usesAnswerLists else { return false }
-    return instructions(beyondLimitTimes: 1).map { $0.instructions >= 2 * $0.requests } ?? true
+    return instructions(beyondLimitTimes: 1).map(\.hasLists) ?? true
+  }
+
+  /// Whether the user's instructions are like those on which selection has beaten a random sample:
+  /// single questions with short answers, of which the limit covers at most half.
+  fileprivate var instructionSelectionPays: Bool {
+    guard hasFewAnswers, let limit = settings.method.maxTeacherRequests,
+      limit >= Thresholds.instructionSelectionRequests,
+      let count = instructions(beyondLimitTimes: 2)
+    else { return false }
+    return !count.hasLists && 2 * count.shortAnswers > count.instructions
+  }
+
+  /// Whether each iteration trains new adapters on instructions that the student has chosen.
+  fileprivate var restartsFineTuning: Bool {
+    !isTask && usesLoRA && settings.method.selection == .margin && settings.method.iterations > 1
   }
 
   /// Whether a student that is large enough gets LoRA.
@@ -103,6 +123,8 @@ private enum Thresholds {
   /// Selection by margin has paid in runs that are at least this large: see docs/results.md.
   static let selectionRequests = 1_000
   static let selectionImagesPerRequest = 4
+  /// Selection among instructions was measured at 1,200 requests. This includes the default limit.
+  static let instructionSelectionRequests = 800
 }
 
 // MARK: - Models and data
@@ -186,21 +208,24 @@ extension DefaultValue<Int> {
       ? requestsForAnswerLists : requestsForSingleAnswers
   }
 
-  /// Without a prompt, one iteration is plain distillation. At the same number of requests, more
-  /// iterations were not clearly more accurate: see docs/results.md.
+  /// Without a prompt, one iteration is plain distillation. More iterations have paid only where
+  /// the student selects from the user's data: see docs/results.md.
   static let iterations = chosen(
     """
-    1; 4 for a classifier with at least \(Thresholds.selectionRequests) requests and \
-    \(Thresholds.selectionImagesPerRequest) images per request; in `comd label`, a classifier \
-    continues as long as that saves requests
+    1; 4 for at least \(Thresholds.instructionSelectionRequests) requests and twice as many single \
+    questions with short answers; 4 for a classifier with at least \
+    \(Thresholds.selectionRequests) requests and \(Thresholds.selectionImagesPerRequest) images \
+    per request; in `comd label`, a classifier continues as long as that saves requests
     """
   ) { context in
-    guard context.settings.classifier != nil else { return 1 }
+    let maySelect = context.given("method.selection") != SelectionRule.random
+    guard context.settings.classifier != nil else {
+      return maySelect && context.instructionSelectionPays ? 4 : 1
+    }
     if let iterations = context.environment.classifierIterations { return iterations }
     let limit = context.settings.plannedRequestLimit
     let selectionPays =
-      context.given("method.selection") != SelectionRule.random
-      && limit >= Thresholds.selectionRequests
+      maySelect && limit >= Thresholds.selectionRequests
       && context.environment.hasImages(
         context.settings.data.images, Thresholds.selectionImagesPerRequest * limit)
     return selectionPays ? 4 : 1
@@ -263,16 +288,18 @@ extension DefaultValue<Int> {
     "4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16"
   ) { $0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16 }
 
-  /// In several iterations, the student sees the earlier answers again anyway. With lists, one
-  /// epoch has more tokens than two have without.
+  /// A student that continues through several iterations sees the earlier answers again anyway.
+  /// With lists, one epoch has more tokens than two have without.
   static let epochs = chosen(
     """
-    2 for one iteration on instructions without lists of answers, under a limit below \
-    \(Thresholds.manyRequests) requests; otherwise 1
+    1, but for instructions without lists of answers, under a limit below \
+    \(Thresholds.manyRequests) requests: 2 for one iteration, and 3 for selection by margin \
+    with LoRA
     """
   ) { context in
-    context.hasFewAnswers && context.settings.method.iterations == 1 && !context.hasAnswerLists
-      ? 2 : 1
+    guard context.hasFewAnswers, !context.hasAnswerLists else { return 1 }
+    if context.restartsFineTuning { return 3 }
+    return context.settings.method.iterations == 1 ? 2 : 1
   }
 
   static let fineTuningSteps = chosen(
@@ -310,10 +337,12 @@ extension DefaultValue<Bool> {
 extension DefaultValue<Double> {
   static let learningRate = derived(
     """
-    with LoRA, 1e-3 for a task and 5e-4 for instructions; without LoRA, 5e-5 and 2e-5. A task's \
-    student that is too small for LoRA keeps 1e-3
+    with LoRA, 1e-3 for a task and 5e-4 for instructions, or 2.5e-4 for selection by margin with 3 \
+    epochs or more; without LoRA, 5e-5 and 2e-5. A task's student that is too small for LoRA keeps \
+    1e-3
     """
   ) { context in
+    if context.restartsFineTuning, context.settings.finetune.epochs >= 3 { return 2.5e-4 }
     if context.isTask { return context.prefersLoRA ? 1e-3 : 5e-5 }
     return context.usesLoRA ? 5e-4 : 2e-5
   }

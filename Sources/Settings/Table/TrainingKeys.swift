@@ -6,9 +6,9 @@ public struct TrainingKeys: Sendable {
 
   public let trainable: Setting<Trainable>
   public let batchSize: Setting<Int>
+  public let epochs: Setting<Int>
   public let learningRate: Setting<Double>
   public let warmupRatio: Setting<Double>
-  public let epochs: Setting<Int>
   public let minSteps: Setting<Int>
   public let weightDecay: Setting<Double>
   public let betas: Setting<[Double]>
@@ -34,6 +34,10 @@ public struct TrainingKeys: Sendable {
       section + ".batch_size", .integer(1...1_000_000), in: .member(\.[training: stage].batch),
       for: scopes, default: isFineTuning ? .batchSize : .initial, paper: 16,
       help: "The number of samples in a step, over all workers.")
+    epochs = Setting(
+      section + ".num_train_epochs", .integer(1...10_000), in: .member(\.[training: stage].epochs),
+      for: scopes, default: isFineTuning ? .epochs : .initial, paper: 1,
+      help: "The number of passes over the training data.")
     learningRate = Setting(
       section + ".learning_rate", .number(above: 0, to: 1),
       in: .member(\.[training: stage].learningRate), for: scopes,
@@ -44,10 +48,6 @@ public struct TrainingKeys: Sendable {
       section + ".warmup_ratio", .number(0...1), in: .member(\.[training: stage].warmupRatio),
       for: scopes, default: isFineTuning ? .warmupRatio : .initial, paper: 0.03,
       help: "The fraction of the steps over which the learning rate rises. Cosine decay follows.")
-    epochs = Setting(
-      section + ".num_train_epochs", .integer(1...10_000), in: .member(\.[training: stage].epochs),
-      for: scopes, default: isFineTuning ? .epochs : .initial, paper: 1,
-      help: "The number of passes over the training data.")
     minSteps = Setting(
       section + ".min_steps", .integer(0...1_000_000),
       in: isFineTuning ? .optional(\.minSteps.finetune) : .optional(\.minSteps.pretrain),
