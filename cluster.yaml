@@ -138,10 +138,10 @@ method:
   # paper.
   # max_teacher_requests:
   # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
-  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 for at
-  # least 800 requests and twice as many single questions with short answers; 4 for a classifier
-  # with at least 1000 requests and 4 images per request; in `comd label`, a classifier
-  # continues as long as that saves requests; 4 with the preset paper.
+  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 with
+  # LoRA, at least 800 requests and twice as many single questions with short answers; 4 for a
+  # classifier with at least 1000 requests and 4 images per request; in `comd label`, a
+  # classifier continues as long as that saves requests; 4 with the preset paper.
   # iterations:
   # How later iterations choose what the teacher answers: at random, or where the student is
   # least sure (margin). One of: random, margin. Default: margin for several iterations on more

@@ -218,8 +218,9 @@ def main():
     by_requests = bench.work / f"{arguments.questions}.svg"
     by_answers = bench.work / f"{arguments.questions}-answers.svg"
     summary.plot(recorded(), by_requests)
-    summary.plot_by_answers(recorded(), images, by_answers)
-    print(f"plots: {by_requests}, {by_answers}")
+    print(f"plot: {by_requests}")
+    if summary.plot_by_answers(recorded(), images, by_answers):
+        print(f"plot: {by_answers}")
 
 
 if __name__ == "__main__":

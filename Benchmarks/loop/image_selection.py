@@ -5,7 +5,7 @@ comd has no such rule: this trial decides whether it should. Every rule gets the
 default run sends on the annotated photographs, in three iterations. Before the second and the
 third, the student answers a few paid questions about each unused image, and its uncertainty guides
 the next lists. The graded student is then fine-tuned from the start on all answers, with comd's
-default settings, so that only the data differ between the rules.
+default settings, so that only the data differ between the rules. A seed changes only the data.
 
 Two things favor the rules. An image is scored with questions about its own dataset, and a skill is
 a true family of questions. comd would have to estimate both.
@@ -13,7 +13,7 @@ a true family of questions. comd would have to estimate both.
 Each trial adds a line to image_selection.jsonl.
 
 Example:
-  ./image_selection.py annotated DATA/aquarium DATA/hard_hats DATA/street_clothing --images 1000
+  ./image_selection.py annotated DATA/aquarium DATA/hard_hats DATA/street_clothing
 """
 
 import argparse
@@ -32,6 +32,7 @@ import workbench
 from benchmarks import Question
 
 RULES = ("random", "images", "images-and-skills")
+IMAGES = 1000
 ITERATIONS = 3
 # With the starting questions, these have the 7,200 answers of a default run.
 LISTS = 460
@@ -163,7 +164,10 @@ def main():
     parser.add_argument(
         "--results", type=pathlib.Path, default=workbench.HERE / "image_selection.jsonl"
     )
+    parser.set_defaults(images=IMAGES)
     arguments = parser.parse_args()
+    if arguments.images != IMAGES:
+        parser.error(f"the trial has {IMAGES} images")
     bench = workbench.Workbench(arguments)
     questions = getattr(bench.benchmark, f"{arguments.questions}_questions")
     datasets = sorted(folder.resolve().name for folder in arguments.folders)

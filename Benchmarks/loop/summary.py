@@ -155,12 +155,16 @@ def plot(lines, path):
 
 
 def plot_by_answers(lines, images, path):
-    """Plots the runs of plain distillation, with and without lists, and their baselines."""
+    """Plots the runs of plain distillation, with and without lists, and their baselines.
+
+    Returns:
+        Whether there was a run with the default fine-tuning to plot.
+    """
     from matplotlib import pyplot
 
     runs = [line for line in lines if line["arm"] in ("plain", "lists") and not line["finetune"]]
     if not runs:
-        return
+        return False
     pyplot.rcParams["svg.fonttype"] = "none"
     figure, axes = pyplot.subplots(figsize=(7, 4), layout="constrained")
     plans = collections.defaultdict(list)
@@ -188,3 +192,4 @@ def plot_by_answers(lines, images, path):
     axes.set_title("Lines: means over seeds. Circles: runs, with 95 % intervals.")
     axes.legend()
     figure.savefig(path, metadata={"Creator": "Benchmarks/loop/compare.py", "Date": None})
+    return True

@@ -124,10 +124,12 @@ struct RunOptionsTests {
     let folder = try TemporaryFolder()
     func resolved(
       instructions: Int = 1_600, perImage: Int = 1, question: String = "Is it red?",
-      reporter: Reporter = .silent, _ change: (inout RunOptions) -> Void = { _ in }
+      hasImages: Bool = true, reporter: Reporter = .silent,
+      _ change: (inout RunOptions) -> Void = { _ in }
     ) throws -> String {
-      let records = (0..<instructions).map {
-        #"{"image": "\#($0 / perImage).png", "question": "\#(question)"}"#
+      let records = (0..<instructions).map { index in
+        let image = hasImages ? #""image": "\#(index / perImage).png", "# : ""
+        return #"{\#(image)"question": "\#(question)"}"#
       }
       var options = options
       options.instructions = try folder.write("log.jsonl", records.joined(separator: "\n"))
@@ -149,9 +151,16 @@ struct RunOptionsTests {
     #expect(try resolved { $0.iterations = 1 } == plain)
     #expect(try resolved(question: "Describe the image.") == plain)
     #expect(try resolved(instructions: 3_200, perImage: 2) == "1 random, 1 × 0.0005")
+    #expect(try resolved(hasImages: false) == plain)
+    #expect(try resolved { $0.set("finetune.lora", to: "false") } == "1 random, 2 × 2e-05")
 
-    // Without LoRA, the student continues, and sees the earlier answers again.
-    #expect(try resolved { $0.set("finetune.lora", to: "false") } == "4 margin, 1 × 2e-05")
+    // If the limit covers all instructions, nothing is selected, and the student continues.
+    let withoutCandidates = try resolved(instructions: 300) {
+      $0.iterations = 3
+      $0.selection = .margin
+      $0.set("method.answers_per_request", to: "1")
+    }
+    #expect(withoutCandidates == "3 margin, 1 × 0.0005")
   }
 
   @Test("of a task mean what the same keys of a config file mean")

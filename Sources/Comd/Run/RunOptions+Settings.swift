@@ -152,7 +152,7 @@ extension InstructionCount {
       self.requests = settings.method.answerGroups(of: read).count
     }
     instructions = read.count
-    shortAnswers = read.count(where: \.expectsShortAnswer)
+    shortQuestions = read.count { !$0.images.isEmpty && $0.expectsShortAnswer }
   }
 
   /// The digest of an image's name stands for that of its content.

@@ -39,9 +39,11 @@ extension Run {
     let needed = 4 * (students * layout.count + 9 * layout.range(of: arguments.trained).count)
     let free = Int(freeBytes(at: folder))
     guard free > 0, free < needed else { return }
+    let fewerStudents = settings.method.iterations > 1 ? ", pass fewer --iterations" : ""
     throw ComdError.invalidInput(
       "the run needs up to \(short(Double(needed) / 1e9)) GB for its students and checkpoints, but "
-        + "\(folder) has \(short(Double(free) / 1e9)) GB free: make room, or use another --dir")
+        + "\(folder) has \(short(Double(free) / 1e9)) GB free: make room\(fewerStudents), or "
+        + "use another --dir")
   }
 }
 

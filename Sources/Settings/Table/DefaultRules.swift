@@ -35,8 +35,8 @@ package struct RunEnvironment {
 package struct InstructionCount {
   package var instructions = 0
   package var requests = 0
-  /// The instructions that a few words are likely to answer.
-  package var shortAnswers = 0
+  /// The instructions about an image that a few words are likely to answer.
+  package var shortQuestions = 0
 
   package init() {}
 
@@ -90,19 +90,26 @@ struct DefaultContext {
     return instructions(beyondLimitTimes: 1).map(\.hasLists) ?? true
   }
 
-  /// Whether the user's instructions are like those on which selection has beaten a random sample:
-  /// single questions with short answers, of which the limit covers at most half.
-  fileprivate var instructionSelectionPays: Bool {
+  /// Whether the run is like those in which selection has beaten a random sample. They used LoRA,
+  /// and single questions with short answers, of which the limit covered at most half.
+  fileprivate func instructionSelectionPays() throws -> Bool {
     guard hasFewAnswers, let limit = settings.method.maxTeacherRequests,
       limit >= Thresholds.instructionSelectionRequests,
-      let count = instructions(beyondLimitTimes: 2)
+      let count = instructions(beyondLimitTimes: 2), !count.hasLists,
+      2 * count.shortQuestions > count.instructions
     else { return false }
-    return !count.hasLists && 2 * count.shortAnswers > count.instructions
+    return try given("finetune.lora") ?? defaultsToLoRA()
   }
 
-  /// Whether each iteration trains new adapters on instructions that the student has chosen.
-  fileprivate var restartsFineTuning: Bool {
+  /// Whether the settings ask for selection among instructions, for a student with LoRA.
+  fileprivate var selectsWithLoRA: Bool {
     !isTask && usesLoRA && settings.method.selection == .margin && settings.method.iterations > 1
+  }
+
+  fileprivate func defaultsToLoRA() throws -> Bool {
+    guard prefersLoRA else { return false }
+    let count = try environment.parameterCount(settings.models.student.path)
+    return count ?? 0 >= RunSettings.loRAParametersMin
   }
 
   /// Whether a student that is large enough gets LoRA.
@@ -212,15 +219,15 @@ extension DefaultValue<Int> {
   /// the student selects from the user's data: see docs/results.md.
   static let iterations = chosen(
     """
-    1; 4 for at least \(Thresholds.instructionSelectionRequests) requests and twice as many single \
-    questions with short answers; 4 for a classifier with at least \
+    1; 4 with LoRA, at least \(Thresholds.instructionSelectionRequests) requests and twice as many \
+    single questions with short answers; 4 for a classifier with at least \
     \(Thresholds.selectionRequests) requests and \(Thresholds.selectionImagesPerRequest) images \
     per request; in `comd label`, a classifier continues as long as that saves requests
     """
   ) { context in
     let maySelect = context.given("method.selection") != SelectionRule.random
     guard context.settings.classifier != nil else {
-      return maySelect && context.instructionSelectionPays ? 4 : 1
+      return try maySelect && context.instructionSelectionPays() ? 4 : 1
     }
     if let iterations = context.environment.classifierIterations { return iterations }
     let limit = context.settings.plannedRequestLimit
@@ -298,7 +305,7 @@ extension DefaultValue<Int> {
     """
   ) { context in
     guard context.hasFewAnswers, !context.hasAnswerLists else { return 1 }
-    if context.restartsFineTuning { return 3 }
+    if context.selectsWithLoRA, context.instructions(beyondLimitTimes: 1) != nil { return 3 }
     return context.settings.method.iterations == 1 ? 2 : 1
   }
 
@@ -323,11 +330,7 @@ extension DefaultValue<Bool> {
     true for a student of at least \(RunSettings.loRAParametersMin / 1_000_000) million \
     parameters, unless \(key: "finetune.trainable") or \(key: "engine.train") rules it out
     """
-  ) { context in
-    guard context.prefersLoRA else { return false }
-    let count = try context.environment.parameterCount(context.settings.models.student.path)
-    return count ?? 0 >= RunSettings.loRAParametersMin
-  }
+  ) { try $0.defaultsToLoRA() }
 
   static let earlyStopping = derived("true without \(key: "engine.train")") { context in
     context.settings.engine?.train == nil
@@ -342,7 +345,7 @@ extension DefaultValue<Double> {
     1e-3
     """
   ) { context in
-    if context.restartsFineTuning, context.settings.finetune.epochs >= 3 { return 2.5e-4 }
+    if context.selectsWithLoRA, context.settings.finetune.epochs >= 3 { return 2.5e-4 }
     if context.isTask { return context.prefersLoRA ? 1e-3 : 5e-5 }
     return context.usesLoRA ? 5e-4 : 2e-5
   }
