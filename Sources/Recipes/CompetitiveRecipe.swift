@@ -53,7 +53,8 @@ func competitiveDistillation(_ run: RunContext, _ inputs: RunInputs) async throw
     }
 
     // The student is fine-tuned on the answers to D_C (paper: D_T), with the loss on the answer
-    // tokens only (eq. 1 to 3). One that chooses its instructions gets new LoRA adapters each time.
+    // tokens only (eq. 1 to 3). If it chooses its instructions and uses LoRA, each iteration trains
+    // new adapters.
     let initial = data.restartsFineTuning ? pretrained : student
     student = try await trainer.fineTune(initial, iteration: iteration) { skips in
       try teacher.trainingAnswers(to: pools, noting: &skips)

@@ -24,8 +24,8 @@ struct InstructionData {
 
   /// Whether each iteration fine-tunes the initial student, instead of the previous iteration's.
   ///
-  /// A student that continues overfits the first answers, and is then confident where it is wrong,
-  /// so that its margins miss those errors. That was measured with LoRA: see docs/log/loop.md.
+  /// With LoRA, that was slightly more accurate on the same selected answers, and it is part of the
+  /// only variant that has beaten a random sample: see docs/log/loop.md.
   ///
   /// - Source: Ash and Adams 2020, On Warm-Starting Neural Network Training.
   var restartsFineTuning: Bool {
