@@ -48,7 +48,7 @@ LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
     "lists": [],
     "plain": [*ONE_ANSWER, "--iterations", 1],
-    "restarts": ["--iterations", 4],
+    "restarts": [],
     "loop": [*ONE_TILE, *ONE_ANSWER, "--iterations", 3],
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
