@@ -38,6 +38,8 @@ dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks 
 # Simulations use all threads for minutes, so they run after the tests that have timeouts.
 test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
+# Each child of the PyTorch engine imports transformers, which takes three times as long without bytecode.
+test test-package: export PYTHONDONTWRITEBYTECODE =
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	@command -v curl >/dev/null || scripts/packages.sh curl
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip 'SimulationTests')
@@ -46,7 +48,7 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
-test-tools: $(VENV)-test/ready ## install datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
+test-tools: $(VENV)-test/ready ## install PyTorch, datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
 	@scripts/packages.sh ffmpeg
 
 test-package: build ## test the Python module, the Swift example, README's commands and the tutorial
@@ -122,7 +124,7 @@ operations: build ## test operational scenarios, in network namespaces (needs ro
 slurm: build ## test deploy/slurm with a real Slurm, in namespaces (needs root)
 	@scripts/slurm.py --comd $(COMD)
 
-engines: build ## test runs with transformers, TRL and llama.cpp, if $COMD_PYTHON has them
+engines: build ## test runs with TRL, llama.cpp and vLLM, if $COMD_PYTHON has them
 	@$${COMD_PYTHON:-python3} scripts/engines.py --comd $(COMD)
 
 models: dev ## compare models with transformers and llama.cpp from $COMD_PYTHON (MODELS="FOLDER...")

@@ -193,6 +193,12 @@ let package = Package(
         "ComdSchemas", "ComdTransformer",
       ]),
     module(
+      "Engine", "ComdTorch",
+      [
+        "ComdDomain", "ComdExecutors", "ComdFormats", "ComdInference", "ComdKernels", "ComdLocks",
+        "ComdModelTypes", "ComdSchemas", "ComdTransformer",
+      ]),
+    module(
       "Engine", "ComdHub",
       [
         "ComdDomain", "ComdBlobStore", "ComdFormats", "ComdHTTPClient", "ComdLocations",
@@ -239,7 +245,7 @@ let package = Package(
       [
         "ComdBlobStore", "ComdChatTemplates", "ComdCoordinatorCore", "ComdCoordinatorRuntime",
         "ComdDatasets", "ComdDistillation", "ComdDomain", "ComdEvaluation", "ComdExecutors",
-        "ComdFormats", "ComdInference", "ComdKernels", "ComdLocations", "ComdLocks",
+        "ComdFormats", "ComdInference", "ComdJSON", "ComdKernels", "ComdLocations", "ComdLocks",
         "ComdModelTypes", "ComdProbing", "ComdPromptEncoding", "ComdSchemas", "ComdSettings",
         "ComdStore", "ComdTasks", "ComdTransformer", "ComdWireFormat", logging,
       ], settings: strict),
@@ -267,7 +273,7 @@ let package = Package(
         "ComdSettings", "ComdBlobStore", "ComdModelTypes", "ComdTransformer", "ComdFormats",
         "ComdKernels", "ComdExecutors",
         "ComdPromptEncoding", "ComdEndpoints", "ComdInference", "ComdLocations", "ComdLocks",
-        logging,
+        "ComdTorch", logging,
       ]),
 
     // The built-in example world.
@@ -296,7 +302,7 @@ let package = Package(
         "ComdHub", "ComdInference", "ComdJSON", "ComdKernels", "ComdLocations", "ComdLocks",
         "ComdModelTypes", "ComdPromptEncoding",
         "ComdRecipes", "ComdSchemas", "ComdSettings", "ComdStore", "ComdTasks", "ComdTransformer",
-        "ComdTransport",
+        "ComdTorch", "ComdTransport",
         "ComdWireFormat", "ComdWorkerRuntime", logging,
       ], swiftSettings: strict),
 
@@ -312,7 +318,7 @@ let package = Package(
         "ComdEvaluation", "ComdExecutors",
         "ComdPromptEncoding", "ComdJSON", "ComdSchemas", "ComdTasks", "ComdRecipes",
         "ComdChatServer", "ComdDashboard", "ComdEndpoints", "ComdHTTPClient", "ComdHub",
-        "ComdShapes", "ComdLocations", "ComdLocks",
+        "ComdShapes", "ComdLocations", "ComdLocks", "ComdTorch",
         "CComdOpenFiles", arguments,
         logging,
       ],
@@ -438,6 +444,7 @@ let package = Package(
         "TestSupport",
         "ComdTransformer",
       ]),
+    tests("Engine", "Torch", ["TestSupport", "ComdDomain", "ComdLocks"]),
     tests("Engine", "ChatTemplates", ["TestSupport", "ComdDomain"]),
     tests(
       "Engine", "Endpoints",
@@ -487,7 +494,7 @@ let package = Package(
       "Worker", "WorkerRuntime",
       [
         "TestSupport", "ClusterFixtures", "ComdDomain", "ComdWorkerCore", "ComdExchangePlan",
-        "ComdWireFormat",
+        "ComdWireFormat", "ComdChatTemplates", "ComdInference", "ComdPromptEncoding", "ComdTorch",
         "ComdTransport", "ComdBlobStore", "ComdTransformer", "ComdKernels", "ComdExecutors",
         "Measurements", logging,
       ]),

@@ -37,9 +37,9 @@ INSTRUCTIONS = [
 ]
 # Appended to an example's config to shorten the run.
 SHORT = """
-coordinator: {{ dashboard: none }}
-method: {{ iterations: 1, turns: split, seed: 1, scores: {scores}, max_teacher_requests: none }}
-max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
+coordinator: { dashboard: none }
+method: { iterations: 1, turns: split, seed: 1, scores: preference, max_teacher_requests: none }
+max_new_tokens: { answer: 24, judge: 8, instruction: 24 }
 """
 ENDPOINT = """
 run: endpoint
@@ -51,7 +51,7 @@ finetune: {{ batch_size: 16, learning_rate: 2e-5, lora: false }}
 """
 
 
-def begin(run, options, settings, scores="preference"):
+def begin(run, options, settings):
     """Starts a run from an example's config, with this script's models and instructions."""
     images, instructions = run.folder / "images", run.folder / "instructions.json"
     images.mkdir()
@@ -67,17 +67,24 @@ def begin(run, options, settings, scores="preference"):
         settings = settings.replace(f"../../{place}", str(here))
     settings = re.sub(r"batch_size: \d+", "batch_size: 2, virtual_ranks: 2", settings)
     settings = re.sub(r"(?m)^method: .*\n", "", settings)
-    run.config.write_text(settings + SHORT.format(scores=scores))
+    run.config.write_text(settings + SHORT)
     run.start_local(1, cwd=TOP)
 
 
 # Each situation takes a Run and the options, and starts the run.
 
 
-def example(name, scores="preference"):
+def example(name):
     """A run with one of the example config files."""
     settings = (TOP / f"Examples/engines/{name}.yaml").read_text()
-    return lambda run, options: begin(run, options, settings, scores)
+    return lambda run, options: begin(run, options, settings)
+
+
+def trainer_alone(run, options):
+    """The example for GPUs, without vLLM and FSDP."""
+    settings = (TOP / "Examples/engines/vllm-trl.yaml").read_text()
+    settings = re.sub(r"(?m)^  serve: .*\n", "", settings)
+    begin(run, options, re.sub(r"accelerate launch .*", "python", settings))
 
 
 def killed(run, options):
@@ -95,13 +102,9 @@ def killed(run, options):
     run.start("server", *server, "--port", port)
 
 
-# Each situation with the pip packages that it requires. `transformers serve` returns no logprobs,
-# and without them a model this small cannot be the judge.
+# Each situation with the pip packages that it requires.
 SITUATIONS = {
-    "transformers serve, TRL": (
-        ["transformers[serving]", "trl"],
-        example("transformers", scores="agreement"),
-    ),
+    "built-in inference, TRL": (["trl"], trainer_alone),
     "vLLM, TRL": (["vllm", "trl"], example("vllm-trl")),
     "llama.cpp, built-in training": (["xllamacpp"], example("llama-server")),
     "llama.cpp teacher endpoint, killed": (["xllamacpp"], killed),
@@ -110,7 +113,7 @@ SITUATIONS = {
 
 def attempt(situation, packages, run, options):
     """Runs a situation, and returns its job counts and result."""
-    missing = [name for name in packages if not importlib.util.find_spec(name.split("[")[0])]
+    missing = [name for name in packages if not importlib.util.find_spec(name)]
     if missing:
         return {}, f"skipped: pip install {' '.join(missing)}"
     try:
@@ -142,7 +145,7 @@ def main():
     place = (options.work or pathlib.Path(tempfile.mkdtemp(prefix="comd-engines-"))).resolve()
     options.comd = str(pathlib.Path(options.comd).resolve())
     options.gguf = options.gguf.resolve()
-    # The examples' commands find python, transformers and comd on PATH.
+    # The examples' commands find python and comd on PATH.
     folders = [os.path.dirname(sys.executable), os.path.dirname(options.comd), os.environ["PATH"]]
     os.environ["PATH"] = os.pathsep.join(folders)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))

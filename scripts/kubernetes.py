@@ -66,10 +66,13 @@ def main():
         kubectl("create", "namespace", "comd")
         kubectl("label", "namespace", "comd", "pod-security.kubernetes.io/enforce=restricted")
         kubectl("create", "serviceaccount", "default")
-        manifests = launcher.TOP / "deploy/kubernetes"
-        print(kubectl("apply", "--validate=strict", "-k", manifests).stdout, end="")
-        listed = kubectl("get", "statefulsets", "comd-coordinator", "comd-worker", "-o", "json")
-        for pod in map(pod_of, json.loads(listed.stdout)["items"]):
+        stateful_sets = []
+        for name in ("kubernetes", "kubernetes-gpu"):
+            manifests = launcher.TOP / "deploy" / name
+            print(kubectl("apply", "--validate=strict", "-k", manifests).stdout, end="")
+            listed = kubectl("get", "statefulsets", "comd-coordinator", "comd-worker", "-o", "json")
+            stateful_sets += json.loads(listed.stdout)["items"]
+        for pod in map(pod_of, stateful_sets):
             print(kubectl("create", "-f-", input=json.dumps(pod)).stdout, end="")
             del pod["spec"]["securityContext"]
             control = kubectl("create", "-f-", input=json.dumps(pod), check=False)

@@ -14,6 +14,8 @@ import subprocess
 ENVIRONMENT = {
     "COMD_LOG": "The minimum log level: trace, debug, info (the default), "
     "notice, warning, error or critical.",
+    "COMD_PYTHON": "The Python that runs the PyTorch engine (default: the wheel's, or python3).",
+    "COMD_DEVICE_TIMEOUT": "Restart that engine after this many seconds without progress (300).",
     "COMD_LOG_FORMAT": "Set to json to write each line of standard error as a JSON object.",
     "COMD_OPTION_NAMES": "How errors name settings: flag (the default), key or python.",
     "COMD_ALLOW_MODEL_CHANGE": "Set to 1 if an endpoint reports several names for one model.",

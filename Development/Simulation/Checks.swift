@@ -47,16 +47,31 @@ extension Simulator {
     if name != faultyName || !hasCorrupted { violations.append(.honestBlamed(name)) }
   }
 
-  /// A worker that has all weights has bit-identical ones to the run without faults.
+  /// A worker that has all weights has bit-identical ones to the run without faults or, with
+  /// noisy gradients, to all other members.
   func checkWeights(_ local: LocalTraining, of worker: WorkerID) {
     guard let member = local.member, member.isWhole, hostile == nil else { return }
     let id = local.plan.training
     let step = member.step
     let found = check(of: local.weights)
-    if expectedLosses == nil {
+    if world.hasNoisyGradients {
+      let key = [local.plan.rollbackGeneration, UInt64(step)]
+      let first = noisyWeightsAfter[id]?[key] ?? found
+      noisyWeightsAfter[id, default: [:]][key] = first
+      if found != first { stray = stray ?? .memberDiffers(worker, id, step: step) }
+    } else if expectedLosses == nil {
       if plan.faultyWorker == nil { weightsAfter[id, default: [:]][step] = found }
     } else if let right = weightsAfter[id]?[step], right != found {
       stray = stray ?? .memberDiffers(worker, id, step: step)
+    }
+  }
+
+  /// Noise in the gradients is no reason to suspect a member.
+  func checkSuspicion(_ note: Note) {
+    guard world.hasNoisyGradients else { return }
+    switch note {
+    case .gradientsDiffer, .sumsDiffer, .weightsDiffer: violations.append(.honestBlamed("\(note)"))
+    default: break
     }
   }
 

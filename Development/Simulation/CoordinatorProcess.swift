@@ -204,7 +204,9 @@ extension Simulator {
       case .persist: break
       case .send(let worker, let message): send(message, to: worker)
       case .request(let request): answer(request)
-      case .note(let note): counts.count(note)
+      case .note(let note):
+        counts.count(note)
+        checkSuspicion(note)
       }
     }
   }

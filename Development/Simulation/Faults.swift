@@ -43,6 +43,10 @@ public struct FaultSet: OptionSet, Hashable, Sendable {
   /// faults may leave only two workers, which cannot break a tie.
   public static let wrongResults = FaultSet(rawValue: 1 << 16)
 
+  /// The workers have the PyTorch engine on GPUs: no gradient has the same bits twice, and one is
+  /// NaN. The student then differs from that of any other history, but not between members.
+  public static let noisyGradients = FaultSet(rawValue: 1 << 17)
+
   /// The number of workers in a history. It takes two to identify a third one as faulty.
   func workers(_ random: inout SeededRandom) -> Int {
     (contains(.wrongResults) ? 3 : 2) + random.below(4)
@@ -56,7 +60,7 @@ public struct FaultSet: OptionSet, Hashable, Sendable {
     ("stalls", .stalls), ("slow-disk", .slowDisk), ("slow-workers", .slowWorkers),
     ("churn", .churn), ("broken-lines", .brokenLines),
     ("repeated-failures", .repeatedFailures), ("hostile", .hostile),
-    ("wrong-results", .wrongResults),
+    ("wrong-results", .wrongResults), ("noisy-gradients", .noisyGradients),
   ]
 
   /// The union of named sets, separated by commas; nil if a name is not known.

@@ -80,7 +80,7 @@ extension Simulator {
   /// It lies about its kernels only if other workers are present, because the first workers that
   /// compute determine the run's kernel set.
   private func hello(_ worker: SimulatedWorker, _ hostile: inout HostileWorker) -> WorkerHello {
-    let kernelSet = hostile.one(of: ["simulated", "simulated", "another", externalAnswers])
+    let kernelSet = hostile.one(of: ["simulated", "simulated", "another", "server+"])
     return WorkerHello(
       protocolVersion: hostile.isLucky(8) ? 1 : protocolVersion, worker: anyone(&hostile),
       threads: hostile.number(near: 1, in: 1...65_536),

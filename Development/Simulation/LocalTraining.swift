@@ -179,6 +179,7 @@ extension Simulator {
         if world.fatalFault == .notFinite(local.plan.training, step: plan.step) {
           slopes[0] = .infinity
         }
+        if world.hasNoisyGradients { addNoise(to: &slopes, step: plan.step) }
         if falsifies(worker, local.plan.training, plan, rank) { slopes[0] += 1000 }
         worker.training?.checks[rank] = check(of: slopes)
         stack.append(

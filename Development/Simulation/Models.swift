@@ -62,6 +62,15 @@ extension Simulator {
     return store.finishedTrainings >= faulty.afterTrainings ? faulty : nil
   }
 
+  /// Changes the last digits of a gradient. The first one after a step becomes NaN.
+  func addNoise(to slopes: inout [Float], step: Int) {
+    for index in slopes.indices { slopes[index] *= 1 + Float(random.unit() - 0.5) / 1000 }
+    if step > 0, !hasComputedNaN {
+      hasComputedNaN = true
+      slopes[0] = .nan
+    }
+  }
+
   /// Whether the worker corrupts the gradient of a virtual rank.
   func falsifies(
     _ worker: SimulatedWorker, _ training: TrainingID, _ plan: StepPlan, _ rank: Int

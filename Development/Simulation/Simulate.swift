@@ -112,10 +112,11 @@ func simulate(
   // A faulty worker's unverified work changes the losses until it is found. All of its work is
   // verified only if no other fault leaves it alone.
   let isAllVerified = world.settings.verification?.share == 1 && faults == .wrongResults
+  let isComparable = !world.hasNoisyGradients && (plan.faultyWorker == nil || isAllVerified)
   func run(from store: StoreModel?) -> Simulator {
     let simulator = Simulator(
       seed: seed, world: world, plan: plan, bug: bug,
-      expectedLosses: plan.faultyWorker == nil || isAllVerified ? expected.losses : nil,
+      expectedLosses: isComparable ? expected.losses : nil,
       weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
     if let store { simulator.store = store }
     simulator.run()
@@ -139,7 +140,7 @@ func simulate(
       failure.cause == undisturbed.failure?.cause || plan.explains(failure)
       || world.explains(failure)
     if !hasCause { violations = [.abortedWithoutCause(failure)] }
-  } else if violations.isEmpty {
+  } else if violations.isEmpty, !world.hasNoisyGradients {
     violations = RunOutcome(simulator.store).differences(from: expected)
     if !violations.isEmpty, simulator.hasEscapedVerification {
       violations = []

@@ -122,7 +122,8 @@ extension Simulator {
       .hello(
         WorkerHello(
           protocolVersion: protocolVersion, worker: worker.id, threads: 1,
-          memoryBytes: 1 << 30, kernelSet: "simulated", peerEndpoint: "tcp://\(worker.name):1",
+          memoryBytes: 1 << 30, kernelSet: world.settings.engine.kernelSetPrefix + "simulated",
+          peerEndpoint: "tcp://\(worker.name):1",
           peerPublicKey: String(repeating: "k", count: 40), models: [])), worker)
     schedule(.hello, for: worker, after: .seconds(2))
   }

@@ -98,6 +98,10 @@ final class Simulator {
   let expectedLosses: [TrainingID: [Double]]?
   /// The weights' checksum after each step; in the run without faults they are collected.
   var weightsAfter: [TrainingID: [Int: UInt64]]
+  /// With noisy gradients, the first checksum that a member has had, by training run, rollback
+  /// generation and step.
+  var noisyWeightsAfter: [TrainingID: [[UInt64]: UInt64]] = [:]
+  var hasComputedNaN = false
   /// The first member whose weights diverged. The history continues, to show the consequences.
   var stray: Violation?
 

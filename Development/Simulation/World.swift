@@ -8,6 +8,8 @@ struct World: Sendable {
   /// A task that no worker can complete.
   var fatalFault: FatalFault?
 
+  var hasNoisyGradients: Bool { !settings.engine.hasDeterministicGradients }
+
   init(seed: UInt64, _ faults: FaultSet = []) {
     settings = World.settings(seed: seed)
     var draw = SeededRandom(seed: seed, "verification")
@@ -16,6 +18,10 @@ struct World: Sendable {
       settings.verification = Verification(share: seed.isMultiple(of: 2) ? 1 : 0.5, seed: seed)
       // As in a real run. Otherwise a clean run would not read the ledger that it has imported.
       settings.reuse = true
+    }
+    if faults.contains(.noisyGradients) {
+      settings.engine = .torch
+      settings.verification = nil
     }
     workload = Workload(seed: seed)
     if faults.contains(.repeatedFailures) { addFatalFault(seed: seed) }

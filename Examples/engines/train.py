@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Fine-tunes a model with TRL on samples from comd. Use it as `engine.train` in cluster.yaml.
+"""Fine-tunes all weights of a model with TRL. Use it as `engine.train` in cluster.yaml.
 
-Requires `pip install trl`, and `peft` for --lora. Resumes from its last checkpoint.
+Requires `pip install trl`. Resumes from its last checkpoint. For LoRA, use `comd run --device`.
 """
 
 import argparse
@@ -46,9 +46,6 @@ def main():
     parser.add_argument("--batch", type=int, default=16)
     parser.add_argument("--learning-rate", type=float, default=2e-5)
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument(
-        "--lora", type=int, metavar="RANK", help="train LoRA adapters of this rank, and merge them"
-    )
     chosen = parser.parse_args()
 
     with open(chosen.data, encoding="utf-8") as lines:
@@ -56,23 +53,18 @@ def main():
     dataset = Dataset.from_list(list(samples(chosen.data, with_images)))
     if with_images:
         dataset = dataset.cast_column("images", Sequence(Image()))
-    lora_config = None
-    if chosen.lora:
-        from peft import LoraConfig
-
-        lora_config = LoraConfig(
-            r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear"
-        )
+    devices = int(os.environ.get("WORLD_SIZE", 1))
+    if chosen.batch % devices:
+        parser.error(f"finetune.batch_size must be a multiple of the {devices} devices")
     kind = AutoProcessor if with_images else AutoTokenizer
     trainer = SFTTrainer(
         model=chosen.model,
         processing_class=kind.from_pretrained(chosen.model),
         train_dataset=dataset,
-        peft_config=lora_config,
         args=SFTConfig(
             output_dir=chosen.checkpoints,
             num_train_epochs=chosen.epochs,
-            per_device_train_batch_size=chosen.batch,
+            per_device_train_batch_size=chosen.batch // devices,
             learning_rate=chosen.learning_rate,
             lr_scheduler_type="cosine",
             seed=chosen.seed,
@@ -85,10 +77,7 @@ def main():
     )
     has_checkpoint = os.path.isdir(chosen.checkpoints) and os.listdir(chosen.checkpoints)
     trainer.train(resume_from_checkpoint=bool(has_checkpoint))
-    model = trainer.accelerator.unwrap_model(trainer.model)
-    if chosen.lora:
-        model = model.merge_and_unload()
-    model.save_pretrained(chosen.out)
+    trainer.save_model(chosen.out)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ func labelFolder(_ run: RunContext, _ inputs: RunInputs, _ recipe: LabelingRecip
   let completion = try await run.once("trained student") {
     try await recipe.trainStudent(run, inputs)
   }
-  let student = try await recipe.saveStudent(inputs)
+  let student = try await recipe.saveStudent(run, inputs)
 
   // 2. The student predicts the folder. A later call predicts only the images that are new, for
   // which the run does not enter this phase again.

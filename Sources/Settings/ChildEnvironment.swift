@@ -23,6 +23,12 @@ public func childEnvironment(
   }
 }
 
+/// The environment for the PyTorch engine, and for a worker that starts it. Python and CUDA read
+/// many variables, so it has all that are not secret.
+public func pythonEnvironment(keys: Set<String> = []) -> [String: String] {
+  childEnvironment(running: ["python"], keys: keys)
+}
+
 private func isSystemVariable(_ name: String) -> Bool {
   [
     "PATH", "HOME", "USER", "LOGNAME", "SHELL", "TMPDIR", "TZ", "LANG", "TERM", "COLUMNS", "LINES",

@@ -37,9 +37,10 @@ public struct EngineSettings: Hashable, Sendable {
 }
 
 extension RunSettings {
-  /// Whether a role's model runs only on external engines, in which case it may have any
-  /// architecture. Projector pretraining always uses the built-in engine.
+  /// Whether the native engine never loads a role's model, which may then have any architecture.
+  /// With external commands, it still does the projector pretraining.
   public func isExternal(_ role: ModelRole) -> Bool {
+    if device.usesTorch { return role != .student || classifier == nil }
     guard let engine, engine.serve != nil else { return false }
     let isTrainedExternally = engine.train != nil && !hasPretraining
     return role != .student || isTrainedExternally
@@ -48,6 +49,7 @@ extension RunSettings {
   /// A notice listing the roles whose answers cannot be verified, because servers are
   /// nondeterministic; nil if `verify` applies to all roles.
   public var unverifiable: String? {
+    if device.usesTorch { return "verify: the PyTorch engine's results cannot be checked" }
     if engine?.serve != nil {
       return "verify: answers from an external engine (engine.serve) cannot be checked"
     }

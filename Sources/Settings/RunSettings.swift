@@ -24,6 +24,8 @@ public struct RunSettings: Hashable, Sendable {
   public var endpoints: [ModelRole: EndpointSettings] = [:]
   /// The run stops when the API cost reaches this amount; nil means no limit.
   public var budget: Double?
+  /// Where the workers run vision-language models.
+  public var device = Device.cpu
   /// External commands for inference and training; nil uses the built-in engine.
   public var engine: EngineSettings?
   public var data: DataSettings
@@ -157,6 +159,16 @@ public struct ModelsSettings: Hashable, Sendable {
 }
 
 public struct ModelSettings: Hashable, Sendable {
+  public struct BaseModel: Hashable, Sendable {
+    public var name: String
+    public var revision: String?
+
+    public init(name: String, revision: String?) {
+      self.name = name
+      self.revision = revision
+    }
+  }
+
   /// A Hugging Face folder or a GGUF file.
   public var path: String
   /// The chat template that the model was trained with or, for a student, is fine-tuned with.
@@ -165,6 +177,9 @@ public struct ModelSettings: Hashable, Sendable {
   public var usesOwnTemplate = true
   /// Set for a model on the Hugging Face Hub: `path` is replaced by its cache folder.
   public var hubName: HubName?
+  /// Set for a student of the PyTorch engine: the model that its adapter names. That is a Hub model
+  /// ID with its commit, or an absolute path.
+  public var baseModel: BaseModel?
   public var precision = Precision.f32
   /// No precision is configured, so `precision` is replaced by the one that the run chooses.
   public var usesDefaultPrecision = true

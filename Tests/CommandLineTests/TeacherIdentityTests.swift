@@ -87,7 +87,7 @@ struct TeacherIdentityTests {
     let ledger = try Ledger(file: trial.folder.path("fallback.ledger"))
     _ = try TeacherConnection(
       teacher, for: task, card, Budget(ledger, amount: nil, price: nil, requestsMax: nil),
-      on: InferenceOptions().compute(), messages.reporter)
+      on: InferenceOptions().compute(), .cpu, messages.reporter)
   }
 
   @Test("share its endpoint's identity, its budget and its report")

@@ -25,9 +25,7 @@ struct ShippedExamplesTests {
     }
   }
 
-  @Test(
-    "has commands for workers",
-    arguments: ["llama-server.yaml", "transformers.yaml", "vllm-trl.yaml"])
+  @Test("has commands for workers", arguments: ["llama-server.yaml", "vllm-trl.yaml"])
   func engine(_ name: String) throws {
     let file = repository.appending(path: "Examples/engines/\(name)")
     let settings = try RunSettings.load(file: file.path, inputs: .unchecked)
@@ -54,7 +52,7 @@ struct ShippedExamplesTests {
     #expect(
       names.filter { $0.hasSuffix(".yaml") }.sorted()
         == [
-          "engines/llama-server.yaml", "engines/transformers.yaml", "engines/vllm-trl.yaml",
+          "engines/llama-server.yaml", "engines/vllm-trl.yaml",
           "photographs.yaml", "real-small.yaml", "real-text.yaml", "shapes/cluster.yaml",
         ])
   }

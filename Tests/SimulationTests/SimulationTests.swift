@@ -37,6 +37,16 @@ struct SimulationTests {
     #expect(forged > 1000)
   }
 
+  @Test(
+    "keeps all members and their weights identical with noisy gradients and a NaN",
+    arguments: [.noisyGradients, [.all, .noisyGradients]] as [FaultSet])
+  func noisyGradients(faults: FaultSet) {
+    for seed: UInt64 in 1...30 {
+      let outcome = simulate(seed: seed, faults: faults)
+      #expect(outcome.violations.isEmpty, "\(report(outcome))")
+    }
+  }
+
   @Test("keeps every invariant under each fault alone", arguments: FaultSet.named.map(\.name))
   func singleFaults(name: String) throws {
     let faults = try #require(FaultSet(names: name))

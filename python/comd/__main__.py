@@ -4,7 +4,7 @@ import os
 import signal
 import sys
 
-from comd._process import executable
+from comd._process import environment, executable
 
 
 def main() -> None:
@@ -12,7 +12,7 @@ def main() -> None:
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)
     program = str(executable())
-    os.execv(program, [program, *sys.argv[1:]])
+    os.execve(program, [program, *sys.argv[1:]], environment())
 
 
 if __name__ == "__main__":

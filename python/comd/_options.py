@@ -85,6 +85,8 @@ class InferenceOptions(EndpointSettings, total=False):
         threads: the number of compute threads.
         pin: whether to pin each thread to its own CPU core.
         precision: the precision of matrix multiplication.
+        device: `cpu` for the native engine. `cuda`, `cuda:N` and `torch-cpu` use the experimental
+            PyTorch engine, which needs `pip install 'comd[torch]'`.
     """
 
     fallback: StrPath | None
@@ -94,6 +96,7 @@ class InferenceOptions(EndpointSettings, total=False):
     threads: int | None
     pin: bool | None
     precision: Literal["auto", "f32", "bf16", "int8", "w8a8"] | None
+    device: str | None
 
 
 class PredictOptions(InferenceOptions, TaskOptions, total=False):

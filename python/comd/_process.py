@@ -34,6 +34,11 @@ def executable() -> Path:
     )
 
 
+def environment() -> dict[str, str]:
+    """Lets the program start its PyTorch engine in this interpreter, unless the user names one."""
+    return {"COMD_PYTHON": sys.executable} | dict(os.environ)
+
+
 def call(*arguments: str) -> bytes:
     """Runs the program and returns its standard output."""
     errors: collections.deque[str] = collections.deque(maxlen=ERRORS_MAX)
@@ -67,7 +72,7 @@ def start(
         stdout=stdout,
         stderr=subprocess.PIPE,
         cwd=cwd,
-        env=os.environ | {"COMD_LOG_FORMAT": "json", "COMD_OPTION_NAMES": "python"},
+        env=environment() | {"COMD_LOG_FORMAT": "json", "COMD_OPTION_NAMES": "python"},
         start_new_session=is_detached,
     )
 

@@ -46,6 +46,11 @@ extension RunSettings {
         "an external `engine:` cannot read images in this way; convert them to 8-bit RGB, or set "
           + "`pixel_range: \(PixelRange.full)` and `alpha: blend` under `task:`")
     }
+    guard mapping == .standard || !device.usesTorch || localRoles.isEmpty else {
+      throw ComdError.invalidInput(
+        "the PyTorch engine cannot read images in this way; convert them to 8-bit RGB, or pass "
+          + "--pixel-range \(PixelRange.full) --alpha blend")
+    }
     self.task?.pixelMapping = mapping
   }
 

@@ -65,8 +65,9 @@ final class LabeledFolder: Sendable {
       throw ComdError.failed("\(run.folder) has no student; rerun the command")
     }
     defer { progress.end() }
+    let device = run.settings.classifier == nil ? run.settings.device : .cpu
     var plan = try PredictionPlan(
-      student: student, options: InferenceOptions(threads: threads), fallback: nil,
+      student: student, options: InferenceOptions(threads: threads, device: device), fallback: nil,
       run.reporter.showingProgress(in: progress))
     plan.keepsInvalid = true
     plan.deletedImages = .removeLines

@@ -18,8 +18,11 @@ public struct InferenceOptions: Hashable, Sendable {
   /// Nil: for a student, the one in which it was validated; for any other model, the fastest that
   /// is about as accurate as f32.
   public var precision: Precision?
+  /// Any device but `cpu` runs a vision-language model in the experimental PyTorch engine.
+  public var device: Device
 
-  public init(threads: Int = defaultThreads(), precision: Precision? = nil) {
+  public init(threads: Int = defaultThreads(), precision: Precision? = nil, device: Device = .cpu) {
+    self.device = device
     self.threads = threads
     self.precision = precision
   }
@@ -42,6 +45,10 @@ public struct InferenceOptions: Hashable, Sendable {
     of path: String, validated: Precision? = nil, allows8Bit: Bool = true, _ reporter: Reporter
   ) -> Precision {
     guard let precision else {
+      if device.usesTorch(forModelAt: path) {
+        let isSupported = validated == .f32 || validated == .bf16
+        return isSupported ? validated ?? .f32 : device.torchPrecision
+      }
       if let validated { return validated }
       let chosen = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
       if chosen != .f32 {
@@ -88,6 +95,14 @@ extension ChatTemplate {
     }
   }
 
+  /// The template for the PyTorch engine.
+  ///
+  /// - Throws: `invalidInput` if the user has named a built-in one.
+  package static func forTorch(named name: String?) throws -> ChatTemplate {
+    if name == nil || name == ownName { return .transformers }
+    throw ComdError.invalidInput("--chat-template: the PyTorch engine uses the model's own")
+  }
+
   /// A built-in template, with the tokens that this tokenizer prepends to every text.
   func bound(to tokenizer: Tokenizer) -> ChatTemplate {
     beginning(with: tokenizer.prefixTokens.compactMap(tokenizer.name))
@@ -97,8 +112,8 @@ extension ChatTemplate {
 extension Digest {
   /// The identity of a model that belongs to no run: the paths, sizes and dates of its files,
   /// because hashing gigabytes would delay every command.
-  package init(ofModelAt path: String) throws {
-    let files = try ModelFiles(path).paths.map { file in
+  package init(ofModelAt path: String, on device: Device = .cpu) throws {
+    let files = try modelFiles(at: path, on: device).map { file in
       let file = resolved(file)
       let found = try FileManager.default.attributesOfItem(atPath: file)
       let date = (found[.modificationDate] as? Date)?.timeIntervalSince1970

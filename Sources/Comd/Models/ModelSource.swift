@@ -2,7 +2,11 @@ import ComdBlobStore
 package import ComdDomain
 package import ComdFormats
 import Foundation
+import ComdCoordinatorRuntime
 import ComdHub
+import ComdRecipes
+import ComdSettings
+import ComdTasks
 package import ComdTransformer
 
 /// Where the files of a model are: in one folder or GGUF file, or in the folders of a PEFT adapter
@@ -13,18 +17,20 @@ package struct ModelSource {
   /// The Hub model that `base` belongs to.
   private let baseSnapshot: HubSnapshot?
   /// Nil also for an adapter in the folder of a whole model: `ModelFiles` finds that one.
-  private(set) var adapter: (config: AdapterConfig, name: String)?
+  private(set) var adapter: (config: AdapterConfig, folder: String, name: String)?
   /// The Hub models among them, whose weights may still be missing.
   private(set) var snapshots: [HubSnapshot]
+  private let device: Device
 
   /// - Parameters:
   ///   - hubName: nil if `path` is local.
   ///   - followsAdapter: false if other programs load the model, and so resolve an adapter.
   ///   - fetch: downloads the small files of a Hub model.
   init(
-    _ path: String, _ hubName: HubName?, followsAdapter: Bool,
+    _ path: String, _ hubName: HubName?, followsAdapter: Bool, on device: Device = .cpu,
     fetch: (HubName) throws -> HubSnapshot
   ) throws {
+    self.device = device
     let snapshot = try hubName.map { try fetch($0) }
     let folder = snapshot?.folder ?? path
     // As in `transformers`, an adapter on the Hub is applied to the model that it names: weights in
@@ -68,7 +74,7 @@ package struct ModelSource {
       throw failure("so is its base model '\(name)'")
     }
     let folderName = URL(filePath: folder).standardizedFileURL.lastPathComponent
-    adapter = (config: config, name: hubName?.name ?? folderName)
+    adapter = (config: config, folder: folder, name: hubName?.name ?? folderName)
     snapshots = [snapshot, baseSnapshot].compactMap(\.self)
   }
 
@@ -78,10 +84,37 @@ package struct ModelSource {
   /// what `transformers` calls a model with an embedded adapter, and what workers receive.
   func path() throws -> String {
     guard let adapter else { return base }
-    let weights = try FileManager.default.contentsOfDirectory(atPath: base)
-      .filter { $0.hasSuffix(".safetensors") && $0 != AdapterConfig.weightsName }
-    let paths = try adapter.config.files(withBase: base) + weights.sorted().map { "\(base)/\($0)" }
+    let ownFiles = [TaskCard.fileName, TrainedImages.fileName].map { adapter.folder + "/" + $0 }
+    let paths =
+      try adaptedFiles(adapter.config, in: adapter.folder) + ownFiles.filter { fileSize($0) != nil }
     return try linkedFolder(of: paths, named: adapter.name, in: "adapters")
+  }
+
+  private func adaptedFiles(_ config: AdapterConfig, in folder: String) throws -> [String] {
+    guard device.usesTorch else {
+      let weights = try FileManager.default.contentsOfDirectory(atPath: base)
+        .filter { $0.hasSuffix(".safetensors") && $0 != AdapterConfig.weightsName }
+      return try config.files(withBase: base) + weights.sorted().map { "\(base)/\($0)" }
+    }
+    // Files that belong together come from one folder, which is the adapter's if it has any.
+    func group(of path: String) -> String? {
+      let name = lastPart(of: path)
+      if [AdapterConfig.fileName, AdapterConfig.weightsName].contains(name) { return "adapter" }
+      if name.hasPrefix("comd_") { return "run" }
+      guard isProcessorFile(name) else { return nil }
+      if name.hasPrefix("chat_template") { return "template" }
+      return name.hasSuffix("processor_config.json") ? "processor" : "tokenizer"
+    }
+    let own = try externalFiles(folder).filter { ![nil, "run"].contains(group(of: $0)) }
+    let replaced = Set(own.map(group) + ["run"])
+    return try own + externalFiles(base).filter { !replaced.contains(group(of: $0)) }
+  }
+
+  /// The name by which an adapter refers to this source's base model.
+  var baseModel: ModelSettings.BaseModel {
+    ModelSettings.BaseModel(
+      name: baseSnapshot?.name.repository ?? URL(filePath: base).resolvingSymlinksInPath().path,
+      revision: baseSnapshot?.commit)
   }
 
   /// Reads everything but the weights, so that none are downloaded for a model that cannot be used.
@@ -107,9 +140,9 @@ package struct ModelSource {
         "\(base) cannot be the base model of a PEFT adapter: it must be a Hugging Face folder "
           + "without an adapter of its own")
     }
-    let name = baseSnapshot?.name.repository ?? URL(filePath: base).resolvingSymlinksInPath().path
+    let name = baseModel.name
     let rank = try student.save(
-      adapter: folder, base: ModelFiles(base), name: name, revision: baseSnapshot?.commit,
+      adapter: folder, base: ModelFiles(base), name: name, revision: baseModel.revision,
       precision: precision)
     reporter.info("the adapter has rank \(rank), and its base model is \(name)")
   }
@@ -118,16 +151,17 @@ package struct ModelSource {
 /// A model with dynamic resolution, limited to images of this many pixels squared: a folder of
 /// links with another image processor. Nil if that limit changes nothing, or the model is a GGUF
 /// file.
-func limitedModel(_ path: String, toSide side: Int, trims: Bool = false, pads: Bool = false)
-  throws -> String?
-{
+func limitedModel(
+  _ path: String, toSide side: Int, trims: Bool = false, pads: Bool = false,
+  on device: Device = .cpu
+) throws -> String? {
   guard let processor = try? ImageProcessor.find(in: path) else { return nil }
   var limited = processor.limited(toSide: side) ?? processor
   if trims { limited.trims = true }
   if pads { limited.pads = true }
   if limited == processor { return nil }
   let section = "limited-\(side)\(trims ? "-trimmed" : "")\(pads ? "-padded" : "")"
-  return try linkedModel(path, with: limited, in: section)
+  return try linkedModel(path, with: limited, in: section, on: device)
 }
 
 /// A model that reads images with this mapping: the model itself if it does so already, or else a
@@ -148,12 +182,14 @@ func mappedModel(_ path: String, _ mapping: PixelMapping) throws -> String {
   return try linkedModel(path, with: processor, in: section)
 }
 
-private func linkedModel(_ path: String, with processor: ImageProcessor, in section: String) throws
-  -> String
-{
-  let kept = try ModelFiles(path).paths.filter { !$0.hasSuffix("processor_config.json") }
+private func linkedModel(
+  _ path: String, with processor: ImageProcessor, in section: String, on device: Device = .cpu
+) throws -> String {
+  let kept = try modelFiles(at: path, on: device).filter { !$0.hasSuffix("processor_config.json") }
   let name = URL(filePath: path).lastPathComponent
-  let folder = try linkedFolder(of: kept, named: name, in: section)
+  let usesTorch = device.usesTorch(forModelAt: path)
+  let folder = try linkedFolder(of: kept, named: name, in: section + (usesTorch ? "-torch" : ""))
+  if usesTorch { try copyProcessorSettings(from: path, to: folder) }
   // Written only if it differs: its date is a part of the model's identity in a fallback's ledger.
   if (try? ImageProcessor.find(in: folder)) != processor { try processor.save(folder: folder) }
   return folder
@@ -192,15 +228,17 @@ extension ModelSource {
   /// The local path of a model. A Hub model is downloaded first, unless it is cached.
   ///
   /// - Parameter weights: false if only the config and the tokenizer are needed.
-  package static func path(of model: String, weights: Bool = true, _ reporter: Reporter) throws
-    -> String
-  {
-    try ModelSource(model, weights: weights, reporter).path()
+  package static func path(
+    of model: String, weights: Bool = true, on device: Device = .cpu, _ reporter: Reporter
+  ) throws -> String {
+    try ModelSource(model, weights: weights, on: device, reporter).path()
   }
 
   /// Downloads what is missing. The weights come last, unless the small files show that the model
   /// is not supported.
-  package init(_ model: String, weights: Bool = true, _ reporter: Reporter) throws {
+  package init(
+    _ model: String, weights: Bool = true, on device: Device = .cpu, _ reporter: Reporter
+  ) throws {
     let files = FileManager.default
     if hubName(model) == nil, !files.fileExists(atPath: model) {
       throw ComdError.invalidInput("there is no file or folder '\(model)'")
@@ -210,11 +248,11 @@ extension ModelSource {
     {
       throw ComdError.invalidInput("'\(model)' is a run's folder; its model is \(model)/student")
     }
-    try self.init(model, hubName(model), followsAdapter: true) {
-      try HubSnapshot.fetchMetadata(of: $0, reporter)
+    try self.init(model, hubName(model), followsAdapter: true, on: device) {
+      try HubSnapshot.fetchMetadata(of: $0, isWhole: device.usesTorch, reporter)
     }
     guard weights else { return }
-    if snapshots.contains(where: { $0.missingBytes > 0 }) { try checkSupport() }
+    if !device.usesTorch, snapshots.contains(where: { $0.missingBytes > 0 }) { try checkSupport() }
     for snapshot in snapshots { try snapshot.fetchWeights(reporter) }
   }
 }

@@ -2,6 +2,7 @@ import ComdEndpoints
 import ComdExecutors
 import ComdFormats
 import Foundation
+import ComdModelTypes
 import ComdHTTPClient
 import ComdLocations
 public import ComdSettings
@@ -82,12 +83,12 @@ public struct Teacher: Hashable, Sendable {
   }
 
   /// The folder of a local model that reads images with this mapping, at its `resolution`.
-  func localPath(for task: ImageTask, _ mapping: PixelMapping, _ reporter: Reporter) throws
-    -> String
-  {
-    let path = try mappedModel(ModelSource.path(of: model, reporter), mapping)
+  func localPath(
+    for task: ImageTask, _ mapping: PixelMapping, on device: Device, _ reporter: Reporter
+  ) throws -> String {
+    let path = try mappedModel(ModelSource.path(of: model, on: device, reporter), mapping)
     guard let side = resolution?.teacherSide(for: task) else { return path }
-    return try limitedModel(path, toSide: side) ?? path
+    return try limitedModel(path, toSide: side, on: device) ?? path
   }
 }
 

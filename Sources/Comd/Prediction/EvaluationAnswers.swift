@@ -8,6 +8,7 @@ import ComdInference
 import ComdKernels
 import ComdPromptEncoding
 import ComdStore
+import ComdTorch
 import ComdTransformer
 import ComdWorkerRuntime
 
@@ -27,7 +28,9 @@ package struct EvaluationAnswer: Codable, Sendable {
 package struct EvaluatedModel: Sendable {
   /// `model_type` of a vision-language model; nil for a text model.
   package let modelType: String?
-  private let backend: LocalBackend
+  private let backend: any Backend
+  /// The special tokens that end an answer.
+  private let stops: [String]
   private let identity: Digest
   private let template: ChatTemplate
   private let precision: Precision
@@ -40,20 +43,33 @@ package struct EvaluatedModel: Sendable {
     _ model: String, template: String?, features: String?, _ options: InferenceOptions,
     _ reporter: Reporter
   ) throws {
-    let path = try ModelSource.path(of: model, reporter)
+    let path = try ModelSource.path(of: model, on: options.device, reporter)
     // 8-bit precisions change a few replies in a hundred, compared with transformers.
     precision = options.precision(of: path, allows8Bit: false, reporter)
+    self.reporter = reporter
+    if options.device.usesTorch {
+      guard features == nil else {
+        throw ComdError.invalidInput("the PyTorch engine has no cache of image features")
+      }
+      self.template = try .forTorch(named: template)
+      backend = try options.torchBackend(path, precision, reporter)
+      identity = try Digest(ofModelAt: path, on: options.device)
+      stops = []
+      modelType = declaredModelType(ofModelAt: path)
+      return
+    }
     let compute = try options.compute()
     let cache = try features.map { folder in
       try makeFolder(folder)
       return FeatureFiles(folder: folder, kernelSet: compute.kernelSet, bytesMax: nil)
     }
-    backend = try LocalBackend(
+    let backend = try LocalBackend(
       loading: path, precision, on: compute, implying: .eos, towerCache: cache)
     let config = backend.model.config
     self.template = try ChatTemplate(named: template, backend.model.tokenizer, config, of: path)
+    self.backend = backend
     identity = try Digest(ofModelAt: path)
-    self.reporter = reporter
+    stops = self.template.stops.filter { backend.encoder.tokenizer.specialToken($0) != nil }
     modelType = if case .visionLanguage(let config) = config { config.modelType } else { nil }
   }
 
@@ -80,7 +96,8 @@ package struct EvaluatedModel: Sendable {
     // If a question's second request had to wait for the batch, its prompt would leave the cache.
     let hasChoices = set.items.contains { if case .choice = $0.expected { true } else { false } }
     let phase = "evaluating \(name)"
-    let window = hasChoices ? (backend.capacity + 1) / 2 : 64
+    let capacity = await backend.capacity
+    let window = hasChoices ? (capacity + 1) / 2 : max(64, capacity)
     let answers = try await reporter.map(set.items, phase, unit: "questions", window: window) {
       try await answer($0, in: folder, on: recorded, system: system, maxTokens: maxTokens)
     }
@@ -111,7 +128,6 @@ package struct EvaluatedModel: Sendable {
       with: wording.answerPrefix)
     @Sendable func ask(_ form: ReplyForm?, maxTokens: Int) async throws -> JobOutcome? {
       guard let form else { return nil }
-      let stops = template.stops.filter { self.backend.encoder.tokenizer.specialToken($0) != nil }
       let request = GenerationRequest(
         model: identity, prompt: prompt,
         sampling: Sampling(temperature: 0, maxTokens: maxTokens, seed: 0, stops: stops),

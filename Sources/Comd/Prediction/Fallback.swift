@@ -98,7 +98,7 @@ actor FallbackTeacher {
   /// - Throws: for a problem that waiting does not solve.
   init(
     _ fallback: Fallback, for task: ImageTask, _ card: TaskCard, on compute: Compute,
-    _ reporter: Reporter
+    _ device: Device, _ reporter: Reporter
   ) throws {
     let record = card.validation
     let agreement = fallback.agreement
@@ -141,7 +141,7 @@ actor FallbackTeacher {
       """)
     func connect() throws -> TeacherConnection {
       try TeacherConnection(
-        teacher, for: task, card, budget, on: compute, mayBeAway: true, reporter)
+        teacher, for: task, card, budget, on: compute, device, mayBeAway: true, reporter)
     }
     do {
       let connected = try connect()

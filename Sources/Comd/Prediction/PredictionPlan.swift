@@ -60,6 +60,8 @@ package struct PredictionPlan: Sendable {
   /// Whether it is an error if most of the images without a line are blank. By default it is, if an
   /// endpoint may be paid for them and the user has not allowed them.
   var refusesBlankImages: Bool
+  /// Where the model runs, which for a classifier is always the CPU.
+  private let device: Device
   private let compute: Compute
   private let fallback: (options: Fallback, teacher: FallbackTeacher)?
   let reporter: Reporter
@@ -71,7 +73,8 @@ package struct PredictionPlan: Sendable {
     _ named: Teacher, asked request: Request = Request(), options: InferenceOptions,
     fallback: Fallback?, _ reporter: Reporter
   ) throws {
-    let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, reporter)
+    let device = options.device
+    let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, on: device, reporter)
     let (task, storedCard) = try request.task(for: path, reporter)
     let mapping = request.pixelMapping(for: storedCard)
     reporter.announce(mapping)
@@ -85,12 +88,15 @@ package struct PredictionPlan: Sendable {
     } else {
       var local = named
       local.model = path ?? named.model
-      let path = try local.localPath(for: task, mapping, reporter)
+      let path = try local.localPath(for: task, mapping, on: device, reporter)
       model = .local(path: path)
-      identity = try Digest(ofModelAt: path)
+      identity = try Digest(ofModelAt: path, on: device)
       prompt = try task.prompt(
         forModel: path, options.precision(of: path, validated: card?.precision, reporter),
-        template: request.chatTemplate, isFineTuned: card != nil)
+        on: device, template: request.chatTemplate, isFineTuned: card != nil)
+      if device.usesTorch, prompt.template == nil {
+        reporter.info("a classifier runs on the CPU. For a GPU, see `comd export` and docs/onnx.md")
+      }
     }
     let compute = try options.compute()
     self.fallback = try fallback.map { options in
@@ -99,10 +105,12 @@ package struct PredictionPlan: Sendable {
           "--fallback needs a student of `comd run --prompt`, asked its own task; its folder has "
             + TaskCard.fileName)
       }
-      return (options, try FallbackTeacher(options, for: task, card, on: compute, reporter))
+      let teacher = try FallbackTeacher(options, for: task, card, on: compute, device, reporter)
+      return (options, teacher)
     }
     self.task = task
     self.card = card
+    self.device = prompt.template == .transformers ? device : .cpu
     self.compute = compute
     self.reporter = reporter
     calibrates = request.calibrates
@@ -120,13 +128,13 @@ package struct PredictionPlan: Sendable {
     try self.init(Teacher(student), asked: request, options: options, fallback: fallback, reporter)
   }
 
-  /// Loads a local model into this process.
+  /// Loads a local model into this process, or into its child.
   package func load() throws -> any Backend {
     guard case .local(let path) = model else {
       throw ComdError.invalidInput("an endpoint cannot be loaded: name a model's folder")
     }
     guard prompt.template == nil else {
-      return try LocalBackend(loading: path, prompt.precision, on: compute)
+      return try loadBackend(path, prompt.precision, on: compute, device, reporter)
     }
     let model = try ComdTransformer.Model.load(
       path, for: .generation(prompt.precision, on: compute))
@@ -181,21 +189,22 @@ package struct PredictionPlan: Sendable {
     case (.local, .thisProcess): return try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
       return try await CoordinatorService.predict(
-        withModel: files(of: path), at: RunSettings.load(file: config).coordinator,
+        withModel: files(of: path), on: device, at: RunSettings.load(file: config).coordinator,
         keysFolder: keysFolder(beside: config), folder: scratch + "/run",
         log: reporter.serviceLog("coordinator")
       ) { [folder] in try await predict(folder, on: $0, identity: $1) }
     case (.local(let path), .localWorkers(let count)):
       let local = LocalCluster(
         folder: scratch + "/run", workers: .processes(count),
-        threads: max(1, compute.threads / count), reporter: reporter)
+        devices: try device.assigned(toWorkers: count), threads: max(1, compute.threads / count),
+        reporter: reporter)
       var addresses = CoordinatorSettings()
       addresses.control.port = 0
       addresses.bulk.port = 0
       let loopback = try local.prepare(addresses)
       return try await local.run { [folder] onListening in
         try await CoordinatorService.predict(
-          withModel: files(of: path), at: loopback, keysFolder: local.keysFolder,
+          withModel: files(of: path), on: device, at: loopback, keysFolder: local.keysFolder,
           folder: local.folder, log: reporter.serviceLog("coordinator"), onListening: onListening
         ) { try await predict(folder, on: $0, identity: $1) }
       }
@@ -203,12 +212,13 @@ package struct PredictionPlan: Sendable {
   }
 
   private func files(of path: String) throws -> [String] {
-    try prompt.template.map { try CheckedModel(path, $0).paths } ?? ModelFiles(path).paths
+    if device.usesTorch { return try modelFiles(at: path, on: device) }
+    return try prompt.template.map { try CheckedModel(path, $0).paths } ?? ModelFiles(path).paths
   }
 
   /// Nil unless the model is a classifier in the folder of its run, which has stored features.
   func withStoredFeatures(_ backend: any Backend) throws -> StoredFeatureBackend? {
-    guard case .local(let path) = model else { return nil }
+    guard case .local(let path) = model, !device.usesTorch else { return nil }
     return try StoredFeatureBackend(backend, student: path, card?.features)
   }
 
@@ -269,9 +279,12 @@ extension PredictionPlan.Request {
 extension ImageTask {
   /// The task in a local model's chat template. Reads no weights.
   func prompt(
-    forModel path: String, _ precision: Precision, template name: String? = nil,
-    isFineTuned: Bool = false
+    forModel path: String, _ precision: Precision, on device: Device = .cpu,
+    template name: String? = nil, isFineTuned: Bool = false
   ) throws -> TaskPrompt {
+    if device.usesTorch(forModelAt: path) {
+      return prompt(in: try .forTorch(named: name), precision, isFineTuned: isFineTuned)
+    }
     let files = try ModelFiles(path)
     if let classifier = files.config.classifier, isFineTuned, name == nil {
       // An encoder without heads belongs to another kind of student: see docs/extending.md.

@@ -6,7 +6,6 @@ import ComdDistillation
 import ComdDomain
 import ComdEndpoints
 import ComdExecutors
-import ComdInference
 import ComdKernels
 import ComdSettings
 import ComdStore
@@ -29,7 +28,7 @@ struct TeacherConnection: Sendable {
   /// - Throws: `invalidInput` if the budget is that of a run with another teacher.
   init(
     _ teacher: Teacher, for task: ImageTask, _ card: TaskCard, _ budget: Budget,
-    on compute: Compute, mayBeAway: Bool = false, _ reporter: Reporter
+    on compute: Compute, _ device: Device, mayBeAway: Bool = false, _ reporter: Reporter
   ) throws {
     var teacher = teacher
     let resolutionInRun: TaskSettings.Resolution =
@@ -44,12 +43,13 @@ struct TeacherConnection: Sendable {
       try Self.compare(digest, named: endpoint.model, with: card, budget.ledger, reporter)
       backend = try budget.client(of: endpoint) { reporter.warning($0) }
     } else {
-      let path = try teacher.localPath(for: task, card.pixelMapping, reporter)
-      digest = try ModelManifest(ofModelAt: path).digest
+      let path = try teacher.localPath(for: task, card.pixelMapping, on: device, reporter)
+      digest = try ModelManifest(ofModelAt: path, on: device).digest
       try Self.compare(digest, named: teacher.model, with: card, budget.ledger, reporter)
-      let precision = defaultPrecision(ofModel: path, allows8Bit: true)
-      prompt = try task.prompt(forModel: path, precision)
-      backend = try LocalBackend(loading: path, precision, on: compute)
+      let precision =
+        device.usesTorch ? device.torchPrecision : defaultPrecision(ofModel: path, allows8Bit: true)
+      prompt = try task.prompt(forModel: path, precision, on: device)
+      backend = try loadBackend(path, precision, on: compute, device, reporter)
     }
     ledger = budget.backend(backend, as: .teacher)
     client = backend as? ChatClient
@@ -93,8 +93,8 @@ struct TeacherConnection: Sendable {
 
 extension ModelManifest {
   /// The manifest by which a run identifies a local model. It reads all files of the model.
-  fileprivate init(ofModelAt path: String) throws {
-    let files = concurrentMap(try ModelFiles(path).paths, chunk: 1) { file in
+  fileprivate init(ofModelAt path: String, on device: Device) throws {
+    let files = concurrentMap(try modelFiles(at: path, on: device), chunk: 1) { file in
       Result {
         File(path: lastPart(of: file), size: fileSize(file) ?? 0, sha256: try Digest(ofFile: file))
       }

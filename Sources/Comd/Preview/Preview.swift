@@ -40,8 +40,8 @@ extension Run {
     let outcome = try await showingSteps(of: dryRun) { try dryRun.read() }
     var findings = PreviewFindings(outcome)
     guard let plan = outcome.plan else { return findings }
-    // A classifier takes little memory.
-    if settings.classifier == nil {
+    // A classifier takes little memory, and the estimate is that of the native engine.
+    if settings.classifier == nil, !settings.device.usesTorch {
       let rows = outcome.report.sampleTokens?.most ?? 0
       findings.memoryBytes = try? WorkerMemory(
         settings, rows: rows, workers: PreviewFindings.workerCounts)
@@ -61,7 +61,7 @@ extension Run {
   private var obstacleToAsking: String? {
     if humanTeacher != nil { return "the teacher is a person" }
     if settings.method.maxTeacherRequests == 0 { return "the request limit is 0" }
-    guard settings.isExternal(.teacher), settings.endpoints[.teacher] == nil else { return nil }
+    guard settings.engine?.serve != nil, settings.endpoints[.teacher] == nil else { return nil }
     return "it cannot start an external engine; set the teacher's `endpoint`"
   }
 

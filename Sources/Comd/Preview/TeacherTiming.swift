@@ -1,7 +1,6 @@
 import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
-import ComdInference
 import ComdSettings
 import ComdStore
 
@@ -44,7 +43,8 @@ extension Budget {
     }
     let teacher = backend(
       try client
-        ?? LocalBackend(loading: local.path, local.precision, on: InferenceOptions().compute()),
+        ?? loadBackend(
+          local.path, local.precision, on: InferenceOptions().compute(), settings.device, reporter),
       as: .teacher)
     // Without requests, the endpoint need not be up.
     guard let client, settings.method.maxTeacherRequests != 0 else {

@@ -102,7 +102,7 @@ private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
   definitionList([
     ("version", report.version), ("kernels", report.kernelSet), ("settings", report.configSha256),
     ("first instructions", firstInstructionsText(report)), ("pretraining", pretrainingText(report)),
-    ("jobs", report.jobs.map(jobsText)),
+    ("engine", report.torch?.summary), ("jobs", report.jobs.map(jobsText)),
     ("teacher", manifest?.teacher), ("base student", manifest?.student),
     ("fine-tuned student", report.student?.path),
     ("weights SHA-256", report.student?.weightsSha256),

@@ -14,6 +14,7 @@ package func reportText(_ report: RunReport) -> String {
   let title =
     "run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")
     + (report.kernelSet.map { "\nkernels \($0)" } ?? "")
+    + (report.torch.map { "\nengine: \($0.summary)" } ?? "")
   var parts: [String?] = [
     report.verdict?.text, report.instructionVerdict?.text, title,
     firstInstructionsText(report).map { "first instructions: \($0)" },
@@ -47,10 +48,11 @@ func instructionResultText(_ report: RunReport) -> String {
   let usage = report.student.map {
     "student: \($0.path)\n"
       + "to use it: comd generate --model \(shellWord($0.path)) --image IMAGE --prompt QUESTION"
+      + report.deviceFlag
   }
   // The run has just printed its duration, which also includes choosing the resolution.
   let cost = costText(report, includesDuration: false)
-  parts += [truncatedText(report), skippedText(report), cost, usage]
+  parts += [truncatedText(report), skippedText(report), report.torch?.summary, cost, usage]
   return parts.compactMap(\.self).joined(separator: "\n\n")
 }
 

@@ -7,14 +7,14 @@ import ComdTasks
 /// and the full report are.
 package func resultText(_ report: RunReport) -> String {
   guard let verdict = report.verdict else { return instructionResultText(report) }
-  var parts = [verdict.briefText, skippedText(report)].compactMap(\.self)
+  var parts = [verdict.briefText, skippedText(report), report.torch?.summary].compactMap(\.self)
   if let student = report.student?.path {
     let folder = student.replacing(/\/?student$/, with: "")
     parts.append(
       """
       for all classes, disagreements and advice: comd report \(shellWord(folder))
       student: \(student)
-      to use it: comd predict \(shellWord(student)) IMAGES --out answers.jsonl
+      to use it: comd predict \(shellWord(student)) IMAGES --out answers.jsonl\(report.deviceFlag)
       """)
   }
   return parts.joined(separator: "\n\n")
@@ -108,4 +108,9 @@ extension Verdict {
     }
     return nil
   }
+}
+
+extension RunReport {
+  /// What a command needs to run the student in the engine that has validated it.
+  var deviceFlag: String { torch.map { " --device \($0.device)" } ?? "" }
 }

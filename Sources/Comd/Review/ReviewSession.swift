@@ -1,6 +1,6 @@
 import ComdBlobStore
 import ComdCoordinatorRuntime
-import ComdDomain
+package import ComdDomain
 import ComdExecutors
 package import Foundation
 import ComdLocations
@@ -65,8 +65,10 @@ package actor ReviewSession {
   /// is not asked while nobody is there.
   private var roundsAllowed = 0
   private var student: Predictor?
+  private let device: Device
 
-  package init(run folder: String, _ reporter: Reporter) throws {
+  package init(run folder: String, on device: Device = .cpu, _ reporter: Reporter) throws {
+    self.device = device
     report = try RunReport(runFolder: folder)
     guard report.finished == true,
       let (card, task) = try TaskCard.read(inModel: folder + "/student")
@@ -261,7 +263,8 @@ package actor ReviewSession {
   private func predictor() throws -> Predictor {
     if let student { return student }
     let plan = try PredictionPlan(
-      student: folder + "/student", options: InferenceOptions(), fallback: nil, .silent)
+      student: folder + "/student", options: InferenceOptions(device: device), fallback: nil,
+      .silent)
     let backend = try plan.load()
     let predictor = try plan.predictor(on: plan.withStoredFeatures(backend) ?? backend)
     student = predictor
@@ -273,7 +276,8 @@ package actor ReviewSession {
     defer { refreshReport(of: store, reporter) }
     let allowed = try ReviewSampling(teacher, limit: limit, drawn: state.drawn.count, store)
     let connection = try TeacherConnection(
-      allowed.teacher, for: task, card, allowed.budget, on: InferenceOptions().compute(), reporter)
+      allowed.teacher, for: task, card, allowed.budget, on: InferenceOptions().compute(), device,
+      reporter)
     guard allowed.images > 0 else {
       return reporter.warning(
         "the request limit is used up, so no images are drawn. To allow further ones, pass "

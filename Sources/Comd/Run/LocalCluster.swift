@@ -1,4 +1,5 @@
 import ComdCoordinatorRuntime
+import ComdDomain
 import ComdExecutors
 import Foundation
 import ComdSettings
@@ -25,6 +26,8 @@ package struct LocalCluster: Sendable {
 
   var folder: String
   var workers: Workers
+  /// The device of each worker; those beyond the list use the native engine.
+  var devices: [Device] = []
   /// Per worker.
   var threads: Int
   var reporter: Reporter
@@ -98,9 +101,13 @@ package struct LocalCluster: Sendable {
       try write(JSONEncoder().encode(["engine": commands]), toFile: path)
       options += ["--engine", path]
     }
+    let environment =
+      devices.contains(where: \.usesTorch)
+      ? pythonEnvironment(keys: keyVariables)
+      : childEnvironment(running: Array(commands.values), keys: keyVariables)
     var processes = WorkerProcesses(
       runFolder: folder, options: options,
-      environment: childEnvironment(running: Array(commands.values), keys: keyVariables),
+      devices: Dictionary(uniqueKeysWithValues: zip(names, devices)), environment: environment,
       reporter: reporter)
     do {
       try await processes.run(names)
@@ -113,10 +120,11 @@ package struct LocalCluster: Sendable {
 
   private func runTasks(_ names: [String]) async throws {
     try await withThrowingDiscardingTaskGroup { group in
-      for name in names {
+      for (index, name) in names.enumerated() {
         var options = WorkerOptions(
           access: try AccessFile(reading: "\(keysFolder)/workers/\(name).access"),
           folder: "\(folder)/workers/\(name)", threads: threads, engine: engine)
+        options.device = devices.dropFirst(index).first ?? .cpu
         options.sharedFolder = sharedFolder
         group.addTask { [options] in
           _ = try await WorkerService(options, log: reporter.serviceLog(name)).run()

@@ -5,6 +5,7 @@ import ComdDomain
 public import ComdExecutors
 import Foundation
 import ComdRecipes
+import ComdTorch
 package import ComdSettings
 package import ComdStore
 public import ComdTasks
@@ -52,6 +53,8 @@ public struct Run: Sendable {
   /// Nil unless a person is the teacher. Whoever starts the run has to serve their page.
   package private(set) var humanTeacher: HumanTeacher?
   private let configFile: ConfigFile
+  /// The number of this machine's devices that the PyTorch engine would use; nil without it.
+  let deviceCount: Int?
 
   /// Saves the options as `cluster.yaml` in the folder, and downloads the models.
   ///
@@ -96,13 +99,19 @@ public struct Run: Sendable {
     self.reporter = reporter
     try RunStore.checkFolder(folder)
     if let resultsFrom { try RunStore.checkFolder(resultsFrom, as: .source) }
-    let resolved = try options.resolve(in: folder, reporter)
+    let devices = try LocalDevices(options, reporter)
+    defer { devices?.engine.close() }
+    deviceCount = devices?.count
+    let resolved = try options.resolve(
+      in: folder, deviceCount: options.defaults.workers ?? deviceCount, reporter)
     try options.save(resolved, in: folder, reporter)
     let userText = options.given.hasOverrides ? nil : options.given.fileText
     configFile = ConfigFile(
       path: options.given.file ?? folder + "/cluster.yaml", text: userText ?? resolved.savedText)
     reporter.info(resolved.settings.presetAndLimit)
-    settings = try resolved.settings.withModels(of: folder, after: resultsFrom, reporter)
+    if resolved.settings.device.usesTorch { reporter.info(TorchEngine.experimentalNotice) }
+    settings = try resolved.settings.withModels(
+      of: folder, after: resultsFrom, checkedBy: devices?.engine, reporter)
     if settings.hasHumanTeacher, let task = settings.task {
       humanTeacher = HumanTeacher(task.definition, pixelMapping: task.pixelMapping)
     }
@@ -163,7 +172,8 @@ public struct Run: Sendable {
   {
     let began = ContinuousClock.now
     var local = LocalCluster(
-      folder: folder, workers: workers, threads: threadsPerWorker, reporter: reporter)
+      folder: folder, workers: workers, devices: try devices(forWorkers: workers.count),
+      threads: threadsPerWorker, reporter: reporter)
     local.engine = settings.engine
     local.keyVariables = settings.keyVariables
     let addresses = try local.prepare(settings.coordinator)

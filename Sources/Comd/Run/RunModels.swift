@@ -6,6 +6,7 @@ import ComdHub
 import ComdRecipes
 package import ComdSettings
 import ComdStore
+package import ComdTorch
 import ComdTransformer
 
 extension RunSettings {
@@ -15,15 +16,21 @@ extension RunSettings {
   /// - Parameters:
   ///   - runFolder: a run keeps the Hub commits and the precisions that it started with.
   ///   - earlier: the run of `--results-from`.
+  ///   - torch: checks the models of the PyTorch engine. Without it, only the workers do.
   package func withModels(
-    of runFolder: String? = nil, after earlier: String? = nil, _ reporter: Reporter
+    of runFolder: String? = nil, after earlier: String? = nil, checkedBy torch: TorchEngine? = nil,
+    _ reporter: Reporter
   ) throws -> RunSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
     var settings = self
     if let store { try settings.inspectImages(in: store, after: earlier, reporter) }
     if classifier != nil { try settings.resolveClassifier(in: store, reporter) }
-    try settings.resolveLocalModels(in: store, reporter)
+    if device.usesTorch {
+      try settings.resolveTorchModels(in: store, checkedBy: torch, reporter)
+    } else {
+      try settings.resolveLocalModels(in: store, reporter)
+    }
     settings.checkLearningRate(reporter)
     try settings.applyPixelMapping()
     try settings.limitTeacher(reporter)
@@ -84,6 +91,44 @@ extension RunSettings {
     answeringPrecision = studentPrecision
   }
 
+  /// Like `resolveLocalModels`, for models of any family, which this process does not open.
+  private mutating func resolveTorchModels(
+    in store: RunStore?, checkedBy torch: TorchEngine?, _ reporter: Reporter
+  ) throws {
+    let device = device
+    var downloads = HubDownloads(store: store, isWhole: true, reporter: reporter)
+    var sources: [ModelRole: ModelSource] = [:]
+    let isNew = try store?.hasStarted() != true
+    try updateLocalModels { model, role in
+      let source = try ModelSource(model.path, model.hubName, followsAdapter: true, on: device) {
+        try downloads.add($0)
+      }
+      sources[role] = source
+      if model.usesDefaultPrecision {
+        let usual = device.torchPrecision
+        model.precision =
+          try store?.pinnedPrecision(named: role.rawValue, unlessStarted: usual) ?? usual
+        model.usesDefaultPrecision = false
+      }
+      do {
+        let checked = try TorchModel(folder: source.path(), precision: model.precision)
+        if isNew { try torch?.checkSupport(ofModelAt: checked.folder) }
+      } catch {
+        throw naming(model: model.path, in: error)
+      }
+    }
+    if downloads.missingBytes > 0 {
+      reporter.info("\(short(Double(downloads.missingBytes) / 1e9)) GB will be downloaded")
+    }
+    try downloads.fetchWeights()
+    try updateLocalModels { model, role in
+      guard let source = sources[role] else { return }
+      model.path = try source.path()
+      model.baseModel = source.baseModel
+      model.chatTemplate = .transformers
+    }
+  }
+
   /// Fetches and checks the configs of a classifier's encoders, and chooses its precisions. The
   /// weights of an encoder are downloaded only when it is tried.
   private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws {
@@ -119,10 +164,10 @@ extension RunSettings {
   /// tiles.
   private mutating func limitTeacher(_ reporter: Reporter) throws {
     let resolution = models.teacher.resolution
-    guard endpoints[.teacher] == nil, !isExternal(.teacher),
+    guard endpoints[.teacher] == nil, engine?.serve == nil,
       let side = resolution.teacherSide(for: task?.definition)
     else { return }
-    if let limited = try limitedModel(models.teacher.path, toSide: side) {
+    if let limited = try limitedModel(models.teacher.path, toSide: side, on: device) {
       reporter.info("the teacher sees images of up to \(side) pixels; see --teacher-resolution")
       models.teacher.path = limited
       task?.limitedSide = side

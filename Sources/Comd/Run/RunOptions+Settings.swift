@@ -22,11 +22,13 @@ extension RunOptions {
   ///
   /// - Throws: `SettingsError`, or `ComdError.invalidInput` if a model or the endpoint is unusable.
   package func resolve(
-    in folder: String?, inputs: RunSettings.Inputs = .mustExist, _ reporter: Reporter
+    in folder: String?, inputs: RunSettings.Inputs = .mustExist, deviceCount: Int? = nil,
+    _ reporter: Reporter
   ) throws -> ResolvedSettings {
     let kept = try folder.flatMap(Self.keptDefaults)
     try requireSafeTeacher()
     var environment = blindEnvironment(in: folder)
+    environment.deviceCount = deviceCount
     environment.servedModel = { try Teacher.onlyModel(of: $0) }
     environment.hasImages = { folder, count in
       // A folder that cannot be listed is reported when the run starts.

@@ -22,6 +22,10 @@ public struct RunOptions: Hashable, Sendable {
     var resumesFromConfig = true
     /// False for a folder that is deleted afterward.
     package var announcesSaving = true
+    /// False if the workers are on other machines, so that this one need not have their device.
+    package var hasLocalWorkers = true
+    /// The number of local workers, if the user has chosen it.
+    package var workers: Int?
   }
 
   package var given = GivenSettings()

@@ -6,15 +6,45 @@ import ComdFormats
 import ComdRecipes
 import ComdSettings
 import ComdStore
+import ComdTorch
 import ComdTransformer
 import ComdWorkerRuntime
 
 // What a run needs of this machine. Unreadable models are reported later, when the run is prepared.
 
+/// This machine's devices for the PyTorch engine.
+struct LocalDevices {
+  /// A child that checks the packages, the device and the models before any work is done.
+  let engine: TorchEngine
+  let count: Int
+
+  /// Nil for the native engine, and if the workers are on other machines.
+  init?(_ options: RunOptions, _ reporter: Reporter) throws {
+    guard options.defaults.hasLocalWorkers, let device = options.device, device.usesTorch else {
+      return nil
+    }
+    engine = try TorchEngine(
+      on: device, threads: 1, variables: pythonEnvironment(), onNotice: reporter.warning)
+    let visible = try engine.environment().deviceCount
+    count = device == .cuda() ? visible : 1
+  }
+}
+
 extension Run {
+  /// - Throws: `invalidInput` if there are more workers than GPUs.
+  func devices(forWorkers count: Int) throws -> [Device] {
+    if settings.device == .cuda(), let deviceCount, count > deviceCount {
+      throw ComdError.invalidInput(
+        "each worker needs a GPU, and PyTorch finds \(deviceCount): omit --workers")
+    }
+    return try settings.device.assigned(toWorkers: count)
+  }
+
   /// Two workers for small models, whose work divides badly among threads. A large model gets a
   /// worker for every eight cores, as far as half of the available memory holds their copies of it.
+  /// With the PyTorch engine, each device gets one.
   package var defaultWorkers: Int {
+    if let deviceCount { return deviceCount }
     guard settings.classifier == nil, settings.engine == nil,
       let memory = try? WorkerMemory(settings, rows: 0, workers: [1])
     else { return 2 }
@@ -27,8 +57,8 @@ extension Run {
   /// Refuses to start if the students and checkpoints would fill the disk. Cached image features
   /// are not counted: they leave most of the free space.
   func requireDiskSpace(workers: Int) throws {
-    guard settings.classifier == nil, settings.engine == nil, settings.method.iterations > 0,
-      try !RunStore(reading: folder).hasStarted(),
+    guard settings.classifier == nil, settings.engine == nil, !settings.device.usesTorch,
+      settings.method.iterations > 0, try !RunStore(reading: folder).hasStarted(),
       let outline = try? ModelOutline(settings.models.student.path)
     else { return }
     let arguments = settings.finetune

@@ -47,6 +47,7 @@ extension RunSettings {
   ///
   /// - Precondition: the student's path is local.
   mutating func applyStudentResolution(in store: RunStore?) throws {
+    if device.usesTorch { return try limitTorchStudent() }
     if isExternal(.student) { return }
     if let store {
       models.student.resolution = try store.resolution(given: models.student.resolution)
@@ -59,6 +60,19 @@ extension RunSettings {
     task.paddedTiles = processor?.pads == true ? processor?.paddedTiles : nil
     task.trims = processor?.trims == true
     self.task = task
+  }
+
+  /// The PyTorch engine measures no resolutions: with `auto`, a student is limited like a teacher.
+  private mutating func limitTorchStudent() throws {
+    let student = models.student
+    guard let side = student.resolution.teacherSide(for: task?.definition) else { return }
+    let canLimit = (try? ImageProcessor.find(in: student.path))?.limited(toSide: side) != nil
+    guard canLimit || student.resolution == .auto else {
+      throw SettingsError(
+        key: resolutionKey,
+        "comd cannot change this student's resolution: omit it, or edit its image processor")
+    }
+    models.student.path = try limitedModel(student.path, toSide: side, on: device) ?? student.path
   }
 }
 

@@ -1,4 +1,5 @@
 import ComdBlobStore
+import ComdDomain
 import ComdExecutors
 import Foundation
 
@@ -17,6 +18,8 @@ struct WorkerProcesses {
   let runFolder: String
   /// The `comd worker` options that all workers share.
   let options: [String]
+  /// By worker.
+  let devices: [String: Device]
   let environment: [String: String]
   let reporter: Reporter
   var running: [String: ChildProcess] = [:]
@@ -66,7 +69,8 @@ struct WorkerProcesses {
   private func folder(_ name: String) -> String { "\(runFolder)/workers/\(name)" }
 
   private mutating func start(_ name: String) throws {
-    let own = ["--access", "\(runFolder)/keys/workers/\(name).access", "--dir", folder(name)]
+    var own = ["--access", "\(runFolder)/keys/workers/\(name).access", "--dir", folder(name)]
+    if let device = devices[name], device.usesTorch { own += ["--device", device.description] }
     do {
       let worker = try ChildProcess(
         ["worker"] + own + options + ["--exit-with", "\(getpid())"], environment: environment,

@@ -40,6 +40,10 @@ public struct ModelManifest: Hashable, Sendable {
   /// The model's files, sorted by path.
   public let files: [File]
 
+  /// The file by which an adapter refers to its base model, whose manifest it is. Workers then
+  /// upload and hash only the adapter. Its files replace those of the same name in the base model.
+  public static let baseFileName = "comd_base_manifest"
+
   private static let header = "comd-manifest-1"
   private static let filesMax = 10_000
   private static let pathBytesMax = 1024
@@ -154,6 +158,9 @@ public struct ModelManifest: Hashable, Sendable {
 
   /// The model's digest.
   public var digest: Digest { Digest(hashing: canonicalBytes) }
+
+  /// The digest of the model that this one is an adapter of, if it refers to one.
+  public var base: Digest? { files.first { $0.path == Self.baseFileName }?.sha256 }
 
   public var totalBytes: Int64 { files.reduce(0) { $0 + $1.size } }
 }

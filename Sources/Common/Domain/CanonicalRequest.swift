@@ -31,6 +31,7 @@ extension GenerationRequest {
       writer.parts(texts.map(PromptPart.text))
     case .json(let schema): writer.field(20, Array(schema.utf8))
     case .features(let count): writer.field(21, Array("\(count)".utf8))
+    case .selfTest: writer.field(22, [])
     }
     return writer.bytes
   }
@@ -65,6 +66,7 @@ extension GenerationRequest {
     case (19, let lead)?: form = .classification(try texts(), lead: lead)
     case (20, let schema)?: form = .json(schema: schema)
     case (21, let count)?: form = .features(count: Int(count) ?? 0)
+    case (22, _)?: form = .selfTest
     default: break
     }
     guard canonicalBytes == bytes else { throw MalformedBytes("not a canonical request") }

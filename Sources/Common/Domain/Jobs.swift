@@ -71,7 +71,7 @@ public struct Assignment: Hashable, Sendable {
 
 /// Why a worker could not run a job or join a training run. Caused by the environment, not by a
 /// bug.
-public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
+public enum JobFailure: Error, Hashable, Sendable, CustomStringConvertible {
   /// A model or image could not be fetched: its digest and the reason.
   case blobUnavailable(Digest, String)
   case imageUnreadable(Digest, String)

@@ -6,7 +6,7 @@ public struct WorkerHello: Hashable, Sendable {
   public var threads: Int
   public var memoryBytes: Int64
   /// Identifies the CPU features and libraries that determine its results bit for bit; `none` if it
-  /// does no computation itself. Starts with `externalAnswers` if it uses an external engine.
+  /// does no computation itself. It starts with the prefix of its `WorkerEngine`.
   public var kernelSet: String
   /// The address of its mesh socket, and the mesh's public key (Z85).
   public var peerEndpoint: String
@@ -32,10 +32,6 @@ public struct WorkerHello: Hashable, Sendable {
     self.served = served
   }
 }
-
-/// The `kernelSet` prefix of a worker that runs inference on an external engine (`engine.serve`).
-/// Its results may be nondeterministic.
-public let externalAnswers = "server+"
 
 /// Shows that a worker is alive, and what it is working on.
 public struct Heartbeat: Hashable, Sendable {
@@ -159,7 +155,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
 }
 
 /// The wire protocol version; incremented with every incompatible change.
-public let protocolVersion = 19
+public let protocolVersion = 20
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -23,6 +23,8 @@ public enum ReplyForm: Hashable, Codable, Sendable {
   case json(schema: String)
   /// No text, but this many pooled features of the prompt's image, from a vision encoder.
   case features(count: Int)
+  /// No reply of the model, but the report of the PyTorch engine's test that it can train it.
+  case selfTest
 }
 
 extension ReplyForm {
@@ -35,7 +37,7 @@ extension ReplyForm {
   /// The text directly before the reply.
   public var lead: String {
     switch self {
-    case .text, .json, .features: ""
+    case .text, .json, .features, .selfTest: ""
     case .scores(let lead), .preference(let lead), .choice(_, let lead),
       .classification(_, let lead):
       lead
@@ -45,9 +47,12 @@ extension ReplyForm {
   public var choices: [String] {
     switch self {
     case .choice(let texts, _), .classification(let texts, _): texts
-    case .text, .scores, .preference, .json, .features: []
+    case .text, .scores, .preference, .json, .features, .selfTest: []
     }
   }
+
+  /// Whether every token of an allowed string counts: see `classification`.
+  public var scoresAllTokens: Bool { if case .classification = self { true } else { false } }
 
   /// The JSON Schema of a `json` reply.
   public var schema: String? { if case .json(let schema) = self { schema } else { nil } }
@@ -57,7 +62,7 @@ extension ReplyForm {
   /// The allowed strings; nil for a reply that is sampled.
   public var allowedTexts: [String]? {
     switch self {
-    case .text, .json, .features: nil
+    case .text, .json, .features, .selfTest: nil
     case .scores(let lead):
       scoreScale.flatMap { first in scoreScale.map { "\(lead)\(first) \($0)" } }
     case .preference(let lead): [lead + "1", lead + "2"]
@@ -69,7 +74,7 @@ extension ReplyForm {
   /// The number of `allowedTexts`; 0 for a reply that is sampled.
   public var allowedCount: Int {
     switch self {
-    case .text, .json, .features: 0
+    case .text, .json, .features, .selfTest: 0
     case .scores: scoreScale.count * scoreScale.count
     case .preference: 2
     case .choice, .classification: choices.count
@@ -84,7 +89,8 @@ extension ReplyForm {
     precondition(probabilities.count == allowedCount, "\(allowedCount) probabilities expected")
     let scores: JudgeScores
     switch self {
-    case .text, .json, .features: preconditionFailure("this format has no allowed texts")
+    case .text, .json, .features, .selfTest:
+      preconditionFailure("this format has no allowed texts")
     case .scores:
       var first = 0.0
       var second = 0.0
@@ -104,6 +110,11 @@ extension ReplyForm {
     }
     return (scores.description, scores)
   }
+}
+
+/// What is added to a prompt if decoding may not enforce its schema.
+public func instructionToFollow(schema: String) -> String {
+  "Answer with a JSON document of this schema: " + schema
 }
 
 /// The index of the choice that a model or a person means by a text: the one that equals it, or

@@ -293,6 +293,8 @@ public struct StepVote: Hashable, Sendable {
   public var weightsCheck: UInt64
   /// The cost of the member's work since its last vote.
   public var cost: WorkCost?
+  /// The answers of its samples that add nothing to the step, because the engine cannot read them.
+  public var skippedAnswers = 0
   public init(
     training: TrainingID, attempt: UInt64, step: Int, loss: Double, tokens: Int64,
     sums: [ShardSum], computing: Duration, ranks: [RankCheck] = [],
@@ -327,6 +329,8 @@ public struct TrainingProgress: Hashable, Sendable {
   public var rollbackGeneration: UInt64
   /// The number of trainable parameters.
   public var elements: Int
+  /// A hash of their names, shapes and initial values, if these may differ between workers.
+  public var layout: UInt64 = 0
   /// Committed steps in the worker's state.
   public var step: Int
   /// Whether all weights are up to date with `step`; if not, some are still being fetched.

@@ -93,12 +93,12 @@ public final class ChildProcess: Sendable {
   }
 }
 
-/// Opens a file for appending, creating it and its folder if necessary.
+/// Opens a file for appending and reading, creating it and its folder if necessary.
 public func openToAppend(_ path: String, mode: mode_t = 0o666) throws -> FileHandle {
   try FileManager.default.createDirectory(
     at: URL(filePath: path).deletingLastPathComponent(), withIntermediateDirectories: true)
   // Several processes may append.
-  let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, mode)
+  let descriptor = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, mode)
   guard descriptor >= 0 else {
     throw FileError(path, errno)
   }

@@ -19,13 +19,13 @@ extension CoordinatorService {
   ///   - body: it is given the workers, and the digest by which a request names the model.
   /// - Throws: the error of `body`, or `RunFailure` if no worker can use the model.
   package static func predict<Value: Sendable>(
-    withModel files: [String], at addresses: CoordinatorSettings, keysFolder: String,
-    folder: String, log: Logger,
+    withModel files: [String], on device: Device = .cpu, at addresses: CoordinatorSettings,
+    keysFolder: String, folder: String, log: Logger,
     onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
     body: @escaping @Sendable (any Backend, Digest) async throws -> Value
   ) async throws -> Value {
     let value = Mutex<Value?>(nil)
-    let service = CoordinatorService(
+    var service = CoordinatorService(
       settings: nil, at: addresses, runFolder: folder, keysFolder: keysFolder, log: log
     ) { opened in
       let manifest = try opened.fileDigests.manifest(of: files, in: RunFolder(path: folder))
@@ -35,6 +35,7 @@ extension CoordinatorService {
         value.withLock { $0 = returned }
       }
     }
+    service.predictionSettings.use(device)
     _ = try await service.run(onListening: onListening)
     guard let returned = value.withLock({ $0 }) else { throw CancellationError() }
     return returned

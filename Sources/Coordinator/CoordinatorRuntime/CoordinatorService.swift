@@ -61,6 +61,8 @@ public struct CoordinatorService: Sendable {
   package var sharedFolder: String?
   /// Answers the teacher's requests, if the settings name a person as the teacher.
   package var humanTeacher: (any Backend)?
+  /// What the state machine gets if there is no run.
+  var predictionSettings = MachineSettings.prediction
 
   /// - Parameter makeProgram: called before any port is opened. It throws if the run in the folder
   ///   was started with other inputs.
@@ -232,8 +234,8 @@ public struct CoordinatorService: Sendable {
       restored.jobsCreated = Int64(Date().timeIntervalSince1970) << 16
     }
     return RunMachine(
-      settings: try settings.map(store.machineSettings) ?? .prediction, restored: restored,
-      revoked: revoked, address: { Digest(of: $0) }, at: .zero)
+      settings: try settings.map(store.machineSettings) ?? predictionSettings,
+      restored: restored, revoked: revoked, address: { Digest(of: $0) }, at: .zero)
   }
 
   private func modelServices(within budget: Budget?, for run: OpenedRun) async throws
@@ -311,7 +313,7 @@ func local(_ endpoint: String) -> String {
 extension RunStore {
   func machineSettings(_ settings: RunSettings) throws -> MachineSettings {
     var run = MachineSettings(settings, kernelSet: try kernelSet())
-    if settings[\.verify] > 0 {
+    if settings[\.verify] > 0, run.engine != .torch {
       run.verification = Verification(share: settings[\.verify], seed: try verificationSeed())
     }
     return run

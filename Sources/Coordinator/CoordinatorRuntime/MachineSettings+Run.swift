@@ -10,12 +10,19 @@ extension MachineSettings {
     timing = settings.timing
     servedModels = Set(settings.endpoints.values.map(\.digest)).sorted()
     if settings.engine?.serve != nil {
-      hasExternalEngine = true
+      engine = .server
       // A GPU server handles hundreds of concurrent requests.
       limits.heldJobsMax = 512
     }
+    use(settings.device)
     fineTuningCommand = settings.engine?.train
-    dependsOnKernels = !settings.isExternal(.student)
+    dependsOnKernels = engine == .torch || !settings.isExternal(.student)
     toleratedFailureShare = settings.toleratedFailureShare
+  }
+
+  mutating func use(_ device: Device) {
+    guard device.usesTorch else { return }
+    engine = .torch
+    limits.heldJobsMax = 2 * device.torchBatchSize
   }
 }

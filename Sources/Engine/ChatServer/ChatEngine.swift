@@ -18,6 +18,14 @@ struct ChatProgress: Sendable {
   var choices: [TokenChoice] = []
   /// nil while generation is in progress.
   var end: End?
+
+  /// A response of this one chunk.
+  var asStream: AsyncThrowingStream<ChatProgress, any Error> {
+    AsyncThrowingStream {
+      $0.yield(self)
+      $0.finish()
+    }
+  }
 }
 
 /// Turns chat requests into a model's input, and its tokens into the text of a response.

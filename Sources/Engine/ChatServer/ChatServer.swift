@@ -1,4 +1,6 @@
 public import ComdChatTemplates
+public import ComdDomain
+public import ComdFormats
 import Foundation
 import ComdHTTP
 public import ComdInference
@@ -8,8 +10,9 @@ public import ComdInference
 /// The student of a task also answers an uploaded image at `POST /predict`.
 public struct ChatServer: Sendable {
   private let name: String
-  /// The engine that generates replies. It is nil for a classifier.
+  /// The engine that generates replies. It is nil for a classifier, and with `torchEngine`.
   private let engine: ChatEngine?
+  private var torchEngine: TorchChatEngine?
   private let preparation: PreparationQueue
   private let task: ServedTask?
   private let server: HTTPServer
@@ -35,6 +38,21 @@ public struct ChatServer: Sendable {
 
   /// Serves a classifier, which answers nothing but its task.
   public init(_ task: ServedTask, name: String, host: String?, port: UInt16) {
+    self.init(withoutEngine: task, name: name, host: host, port: port)
+  }
+
+  /// Serves a model in the PyTorch engine.
+  ///
+  /// - Parameter defaults: has the temperature and the top-p of requests that have none.
+  public init(
+    torch backend: any Backend, defaults: GenerationConfig, name: String, host: String?,
+    port: UInt16, task: ServedTask? = nil
+  ) throws {
+    self.init(withoutEngine: task, name: name, host: host, port: port)
+    torchEngine = try TorchChatEngine(backend, defaults: defaults)
+  }
+
+  private init(withoutEngine task: ServedTask?, name: String, host: String?, port: UInt16) {
     engine = nil
     self.name = name
     self.task = task
@@ -119,6 +137,8 @@ public struct ChatServer: Sendable {
       progress = reply.progress
     } else if let engine {
       progress = try await engine.ask(question)
+    } else if let torchEngine {
+      progress = try await torchEngine.ask(question).asStream
     } else {
       throw ChatProblem(
         "messages: this model is a classifier; send one user message that is one image, alone or "

@@ -70,10 +70,7 @@ extension ServedTask.Reply {
     let end = ChatProgress.End(
       reason: result.stop.isTruncated ? "length" : "stop", promptTokens: result.promptTokens,
       replyTokens: max(1, result.tokens.count))
-    return AsyncThrowingStream {
-      $0.yield(ChatProgress(text: result.text, end: end))
-      $0.finish()
-    }
+    return ChatProgress(text: result.text, end: end).asStream
   }
 
   /// The member `task` of a response.

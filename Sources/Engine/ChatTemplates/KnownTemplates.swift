@@ -54,6 +54,14 @@ extension ChatTemplate {
     imagesFirst: Frame(), imagesLast: Frame(), questionEnd: [],
     earlierQuestionEnd: [.special("assistant")], answerLead: "", answerTail: "", nextTurn: [])
 
+  /// For the PyTorch engine, which applies the model's own template. Unlike an endpoint, it scores
+  /// choices, and continues an answer that has begun.
+  public static let transformers = ChatTemplate(
+    name: "transformers", stop: "end", opening: [],
+    system: Frame(before: [.special("system")], after: []), question: [.special("user")],
+    imagesFirst: Frame(), imagesLast: Frame(), questionEnd: [.special("assistant")],
+    answerLead: "", answerTail: "", nextTurn: [])
+
   /// `V Q</s>A</s>` and nothing else: bare eq. 2, for models too small to use a system prompt.
   public static let plain = ChatTemplate(
     name: "plain", stop: "</s>", opening: [], system: nil, question: [], imagesFirst: Frame(),

@@ -56,7 +56,7 @@ enum ScoreRequest: Int, Comparable {
     case .scores: self == .schema ? .plain : ScoreRequest(rawValue: rawValue + 1)
     case .classification, .json: ScoreRequest(rawValue: rawValue + 1)
     case .preference, .choice: hasProbabilities ? .schema : nil
-    case .text, .features: hasProbabilities ? .plain : nil
+    case .text, .features, .selfTest: hasProbabilities ? .plain : nil
     }
   }
 }

@@ -16,7 +16,7 @@ func replyProbabilities(_ tokens: [ChatToken], _ form: ReplyForm, temperature: D
     first.flatMap { one in second.map { one * $0 } }
   }
   switch form {
-  case .text, .classification, .json, .features: return nil
+  case .text, .classification, .json, .features, .selfTest: return nil
   case .preference: return weighed(["1", "2"], tokens[start], temperature)
   case .choice(let texts, _): return weighed(texts, tokens[start], temperature)
   case .scores:

@@ -24,8 +24,8 @@ extension ReplyForm {
     // The prompt asks for a list, which is also what a server gives that ignores the schema.
     case .instructions: nil
     case .classification(let names, _): "Answer with one of: " + listing(names)
-    case .json(let schema): "Answer with a JSON document of this schema: " + schema
-    case .text, .scores, .preference, .choice, .features: nil
+    case .json(let schema): instructionToFollow(schema: schema)
+    case .text, .scores, .preference, .choice, .features, .selfTest: nil
     }
   }
 
@@ -40,7 +40,7 @@ extension ReplyForm {
       return (matchingChoice(text, among: names) ?? explainedChoice(text, among: names))
         .map { names[$0] }
     case .json(let schema): return (try? JSONSchema(text: schema))?.canonical(reply)
-    case .text, .scores, .preference, .choice, .features: return reply
+    case .text, .scores, .preference, .choice, .features, .selfTest: return reply
     }
   }
 }

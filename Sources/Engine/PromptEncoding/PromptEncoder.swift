@@ -104,8 +104,7 @@ public struct PromptEncoder: Sendable {
   public func read(_ form: ReplyForm) throws -> TokenTree? {
     guard let texts = form.allowedTexts else { return nil }
     let replies = texts.map { tokenizer.encode($0, continuesText: true) }
-    let scoring: TokenTree.Scoring =
-      if case .classification = form { .sequences } else { .branches }
+    let scoring: TokenTree.Scoring = form.scoresAllTokens ? .sequences : .branches
     guard let tree = TokenTree(replies, scoring: scoring) else { throw InputError.empty }
     return tree
   }

@@ -61,6 +61,8 @@ extension RunPhase {
 }
 
 extension JobArray {
+  /// The one request for the PyTorch engine's test of the student.
+  public static let selfTest = JobArray("self-test", role: .student)
   /// Indexed by `BootstrapPlan.Item.index`.
   public static let firstInstructions = JobArray("first instructions", role: .teacher, unit: .image)
   /// The teacher's answers to the instructions of all iterations.

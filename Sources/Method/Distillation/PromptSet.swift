@@ -54,7 +54,8 @@ extension PromptSet {
   /// The system prompt for a model. The built-in one is only for built-in chat templates: a model's
   /// own template, here or behind an endpoint, has the default that the model was trained with.
   public func system(in template: ChatTemplate) -> String {
-    let hasOwn = [ChatTemplate.ownName, ChatTemplate.messages.name].contains(template.name)
+    let hasOwn =
+      template.name == ChatTemplate.ownName || [.messages, .transformers].contains(template)
     return hasOwn && isSystemBuiltIn ? "" : system
   }
 

@@ -58,8 +58,13 @@ public struct ImageTask: Hashable, Sendable {
           ? template.choice(of: choices.names)
           : .classification(choices.spellings, lead: template.answerLead)
       }
+    var text = prompt
+    // The PyTorch engine does not constrain decoding, so a model has to be told the schema.
+    if template == .transformers, !isFineTuned, let schema = form.schema {
+      text += "\n" + instructionToFollow(schema: schema)
+    }
     return TaskPrompt(
-      text: prompt, form: form, maxTokens: maxTokens, template: template, precision: precision)
+      text: text, form: form, maxTokens: maxTokens, template: template, precision: precision)
   }
 }
 

@@ -878,7 +878,7 @@ const ProtobufCMessageDescriptor comd__sampling__descriptor =
   (ProtobufCMessageInit) comd__sampling__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[6] =
+static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[7] =
 {
   {
     "lead",
@@ -952,6 +952,18 @@ static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[6] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "self_test",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ReplyForm, self_test),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__reply_form__field_indices_by_name[] = {
   1,   /* field[1] = choices */
@@ -960,11 +972,12 @@ static const unsigned comd__reply_form__field_indices_by_name[] = {
   0,   /* field[0] = lead */
   2,   /* field[2] = preference */
   4,   /* field[4] = schema */
+  6,   /* field[6] = self_test */
 };
 static const ProtobufCIntRange comd__reply_form__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor comd__reply_form__descriptor =
 {
@@ -974,7 +987,7 @@ const ProtobufCMessageDescriptor comd__reply_form__descriptor =
   "Comd__ReplyForm",
   "comd",
   sizeof(Comd__ReplyForm),
-  6,
+  7,
   comd__reply_form__field_descriptors,
   comd__reply_form__field_indices_by_name,
   1,  comd__reply_form__number_ranges,
@@ -2127,7 +2140,7 @@ const ProtobufCMessageDescriptor comd__training_status__summed__descriptor =
   (ProtobufCMessageInit) comd__training_status__summed__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_status__following__field_descriptors[7] =
+static const ProtobufCFieldDescriptor comd__training_status__following__field_descriptors[8] =
 {
   {
     "rollback_generation",
@@ -2213,10 +2226,23 @@ static const ProtobufCFieldDescriptor comd__training_status__following__field_de
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "layout",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingStatus__Following, layout),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__training_status__following__field_indices_by_name[] = {
   1,   /* field[1] = elements */
   5,   /* field[5] = kept */
+  7,   /* field[7] = layout */
   0,   /* field[0] = rollback_generation */
   4,   /* field[4] = shards */
   2,   /* field[2] = step */
@@ -2226,7 +2252,7 @@ static const unsigned comd__training_status__following__field_indices_by_name[] 
 static const ProtobufCIntRange comd__training_status__following__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor comd__training_status__following__descriptor =
 {
@@ -2236,7 +2262,7 @@ const ProtobufCMessageDescriptor comd__training_status__following__descriptor =
   "Comd__TrainingStatus__Following",
   "comd",
   sizeof(Comd__TrainingStatus__Following),
-  7,
+  8,
   comd__training_status__following__field_descriptors,
   comd__training_status__following__field_indices_by_name,
   1,  comd__training_status__following__number_ranges,

@@ -1485,7 +1485,7 @@ const ProtobufCMessageDescriptor comd__rank_check__descriptor =
   (ProtobufCMessageInit) comd__rank_check__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[10] =
+static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[11] =
 {
   {
     "training",
@@ -1607,6 +1607,18 @@ static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[10] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "skipped_answers",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__StepVote, skipped_answers),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__step_vote__field_indices_by_name[] = {
   6,   /* field[6] = computing_nanoseconds */
@@ -1614,6 +1626,7 @@ static const unsigned comd__step_vote__field_indices_by_name[] = {
   1,   /* field[1] = epoch */
   3,   /* field[3] = loss */
   7,   /* field[7] = ranks */
+  10,   /* field[10] = skipped_answers */
   2,   /* field[2] = step */
   5,   /* field[5] = sums */
   4,   /* field[4] = tokens */
@@ -1623,7 +1636,7 @@ static const unsigned comd__step_vote__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__step_vote__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 10 }
+  { 0, 11 }
 };
 const ProtobufCMessageDescriptor comd__step_vote__descriptor =
 {
@@ -1633,7 +1646,7 @@ const ProtobufCMessageDescriptor comd__step_vote__descriptor =
   "Comd__StepVote",
   "comd",
   sizeof(Comd__StepVote),
-  10,
+  11,
   comd__step_vote__field_descriptors,
   comd__step_vote__field_indices_by_name,
   1,  comd__step_vote__number_ranges,

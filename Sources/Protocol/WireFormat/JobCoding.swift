@@ -71,6 +71,8 @@ extension Wire {
       "classification", { $0 == .classification(choices, lead: lead) }, flag)
     let schema = try field("schema", { $0.schema ?? "" }, text)
     let features = try field("features", \.featureCount, integer(0...WireLimits.featuresMax))
+    let isSelfTest = try field("self_test", { $0 == .selfTest }, flag)
+    if isSelfTest { return .selfTest }
     if features > 0 { return .features(count: features) }
     if isPreference { return .preference(lead: lead) }
     if !schema.isEmpty { return .json(schema: schema) }

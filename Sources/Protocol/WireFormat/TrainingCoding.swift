@@ -96,13 +96,15 @@ extension Wire {
         attempt: field("epoch", \.attempt, counter),
         shards: field("shards", \.shards, chunks(of: shards)))
     }
-    return try TrainingProgress(
+    var progress = try TrainingProgress(
       rollbackGeneration: field("rollback_generation", \.rollbackGeneration, counter),
       elements: field("elements", \.elements, integer(.elements)),
       step: field("step", \.step, integer(.steps)),
       isWhole: field("whole", \.isWhole, flag),
       kept: field("kept", \.kept, chunks(of: shards)),
       summed: field("summed", \.summed, optional(summed)))
+    progress.layout = try field("layout", \.layout, word)
+    return progress
   }
 
   static let stepPlan = message(StepPlan.self) { field in
@@ -147,7 +149,7 @@ extension Wire {
   }
 
   static let stepVote = message(StepVote.self) { field in
-    try StepVote(
+    var vote = try StepVote(
       training: field("training", \.training, trainingID),
       attempt: field("epoch", \.attempt, counter),
       step: field("step", \.step, integer(.steps)),
@@ -159,6 +161,8 @@ extension Wire {
       ranks: field("ranks", \.ranks, list(required(rankCheck), max: WireLimits.ranksMax)),
       weightsCheck: field("weights_check", \.weightsCheck, word),
       cost: field("cost", \.cost, optional(workCost)))
+    vote.skippedAnswers = try field("skipped_answers", \.skippedAnswers, integer(0...1 << 30))
+    return vote
   }
 
   static let shardSum = message(ShardSum.self) { field in

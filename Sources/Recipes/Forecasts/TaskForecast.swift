@@ -23,6 +23,8 @@ struct TaskForecast {
   /// - Throws: if the student's config cannot be read.
   func phases() throws -> [PhaseForecast] {
     if let classifier = settings.classifier { return try phases(of: classifier) }
+    // The costs are those of the native engine.
+    if settings.device.usesTorch { return [] }
     return phases(of: try StudentCost(settings, like: .typical))
   }
 

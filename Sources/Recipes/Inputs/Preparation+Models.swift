@@ -2,7 +2,7 @@ import ComdCoordinatorRuntime
 import ComdChatTemplates
 import ComdDomain
 import ComdExecutors
-import ComdFormats
+package import ComdFormats
 import Foundation
 import ComdBlobStore
 import ComdPromptEncoding
@@ -104,9 +104,9 @@ extension Preparation {
   }
 }
 
-/// The files of a model for an external engine. Omits hidden files and, if there are safetensors,
-/// weights in other formats.
-private func externalFiles(_ path: String) throws(FormatError) -> [String] {
+/// The files of a model for an engine other than the native one. Omits
+/// hidden files and, if there are safetensors, weights in other formats.
+package func externalFiles(_ path: String) throws(FormatError) -> [String] {
   let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
   if names.isEmpty {
     let parts = GGUFFile.parts(of: path)

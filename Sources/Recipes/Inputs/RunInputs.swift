@@ -1,5 +1,6 @@
 import ComdBlobStore
 import ComdChatTemplates
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdDatasets
 import ComdDistillation
@@ -69,9 +70,10 @@ package final class RunInputs: Sendable {
   /// Makes the last checks before the teacher is paid. Only the first call does anything.
   ///
   /// - Parameter image: one of the run's images, which each endpoint is shown. Nil skips that.
-  func begin(showing image: Digest?) async throws {
+  func begin(_ run: RunContext, showing image: Digest?) async throws {
     if hasBegun { return }
     try preparation.fileDigests.save()
+    try await selfTest(run)
     if let image { try await endpoints?.check(showing: image) }
     if let student = models.openedStudent, settings.engine?.train == nil {
       let trained = settings.models.student.chatTemplate
@@ -83,6 +85,27 @@ package final class RunInputs: Sendable {
     // The report of a large run takes seconds, by which a resumed one should not be delayed.
     let hasReport = FileManager.default.fileExists(atPath: preparation.folder.report)
     if try !hasReport || !store.hasStarted() { try writeReport() }
+  }
+
+  /// Has a worker check that the PyTorch engine can train the student on its device.
+  ///
+  /// The run stays in its first phase, so all settings may still change if the test fails.
+  private func selfTest(_ run: RunContext) async throws {
+    guard settings.device.usesTorch, settings.classifier == nil, try !store.hasStarted() else {
+      return
+    }
+    // With another seed in each run, `--results-from` brings no report about another machine.
+    let seed = try await run.once("self-test seed") { UInt64.random(in: 0 ... .max) }
+    let request = GenerationRequest(
+      model: models.student, prompt: Prompt([.text("self-test")]),
+      sampling: Sampling(temperature: 0, maxTokens: 1, seed: seed),
+      precision: settings.models.student.precision, form: .selfTest)
+    try await run.enter(.preparing, keepsJobs: false)
+    try await run.ask(Requests(.selfTest, count: 1) { _ in request }, as: Stage("Self-test"))
+    guard let report = try store.results(of: .selfTest)[0]?.text else { return }
+    let lines = report.prefix(4_000).split(separator: "\n").prefix(20)
+    log.notice("the student has passed the self-test of the PyTorch engine:")
+    for line in lines { log.notice("  \(line)") }
   }
 
   /// Checks the files of a resumed run, once in each process.

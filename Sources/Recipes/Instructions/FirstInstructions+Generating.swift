@@ -18,7 +18,7 @@ extension FirstInstructions {
       _ = try inputs.preparation.requestsForTraining(
         of: limit, firstInstructions: items.count, evaluated: inputs.benchmarkRequests)
     }
-    try await inputs.begin(showing: plan.images.first)
+    try await inputs.begin(run, showing: plan.images.first)
 
     // Until the file is written, the user may add or remove images.
     let images = Digest(hashing: plan.images.flatMap(\.bytes) + [UInt8(plan.perImage)]).hex

@@ -99,7 +99,7 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
   if isResumed {
     try inputs.checkResumedFiles { _ = try preparation.readInstructions(for: models) }
     plan = try store.instructionPlan()
-    try await inputs.begin(showing: nil)
+    try await inputs.begin(run, showing: nil)
     pools.refresh(withNumbered: try store.tuningPool(of: 1, after: pools))
     // An interrupted phase may already have recorded what the augmentor has added.
     if plan.completesFirstInstructions {
@@ -111,7 +111,7 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
       benchmarks: inputs.benchmarks.flatMap(\.questions.items))
     let pool = planned.pool
     plan = planned.plan
-    try await inputs.begin(showing: pool.lazy.flatMap(\.images).first)
+    try await inputs.begin(run, showing: pool.lazy.flatMap(\.images).first)
     try store.setLargeValue(Fact.instructionPlan, plan)
     try AnswerKey(store: store).keep(referencesOf: pool)
     try store.fixInputs([.instructions(pool, iteration: 1)])

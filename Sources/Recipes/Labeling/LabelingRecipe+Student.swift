@@ -23,10 +23,10 @@ extension LabelingRecipe {
   /// Writes the trained student into the run's folder, unless it is there.
   ///
   /// - Returns: the student's folder.
-  func saveStudent(_ inputs: RunInputs) async throws -> String {
+  func saveStudent(_ run: RunContext, _ inputs: RunInputs) async throws -> String {
     // From here on, the user may change the images between calls.
     inputs.preparation.fileDigests.forgetChangedFiles()
-    try await inputs.begin(showing: nil)
+    try await inputs.begin(run, showing: nil)
 
     let student = inputs.preparation.folder.student
     if FileManager.default.fileExists(atPath: student + "/" + TaskCard.fileName) { return student }

@@ -37,6 +37,9 @@ extension RunInputs {
       student: store.savedStudent(validation: validationIndex).map { (folder.student, $0) })
     report.version = comdVersion
     report.kernelSet = kernelSet
+    if settings.device.usesTorch {
+      report.torch = RunReport.Torch(device: settings.device.description)
+    }
     report.configSha256 = try store.fact(Fact.config)
     report.pretraining?.pairs = try store.pretrainingSamples()
     try addTrainingData(to: &report)

@@ -3,6 +3,7 @@ import ComdCoordinatorRuntime
 import ComdDistillation
 import ComdDomain
 import ComdEvaluation
+import ComdSettings
 import ComdStore
 import Foundation
 import Logging
@@ -32,7 +33,9 @@ struct StudentFolders {
       trainedOn.formUnion(try store.images(learnedBy: student))
       var ownFiles = template
       if !trainedOn.isEmpty { ownFiles[TrainedImages.fileName] = TrainedImages.encode(trainedOn) }
-      let manifest = try store.adding(ownFiles, to: store.manifest(of: student.model))
+      let published = try store.publishedManifest(
+        of: student.model, from: inputs.settings.models.student)
+      let manifest = try store.adding(ownFiles, to: published)
       let place = folder.student(iteration: student.iteration)
       guard student == best else {
         try save(manifest, at: place)

@@ -80,6 +80,28 @@ extension TaskSettings {
   }
 }
 
+/// For a student of the PyTorch engine.
+let adapterUsage = """
+
+  Add `--device cuda` or `--device torch-cpu` for comd's PyTorch engine, which has trained and \
+  validated this student. It is a PEFT adapter, and `adapter_config.json` names its base model:
+
+  ```python
+  from peft import PeftConfig, PeftModel
+  from transformers import AutoImageProcessor, AutoModelForImageTextToText, AutoProcessor
+
+  config = PeftConfig.from_pretrained(THIS_FOLDER)
+  base = AutoModelForImageTextToText.from_pretrained(
+      config.base_model_name_or_path, revision=config.revision
+  )
+  model = PeftModel.from_pretrained(base, THIS_FOLDER)
+  processor = AutoProcessor.from_pretrained(THIS_FOLDER)
+  # comd resizes with Pillow. Another backend or precision changes some uncertain answers.
+  processor.image_processor = AutoImageProcessor.from_pretrained(THIS_FOLDER, backend="pil")
+  ```
+
+  """
+
 /// - Parameter side: of the encoder's input, in pixels.
 func classifierUsage(side: Int) -> String {
   """

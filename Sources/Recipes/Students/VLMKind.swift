@@ -40,9 +40,10 @@ struct VLMKind: StudentKind {
   func describeStudent(of iteration: Int) throws -> StudentDescription {
     let replies = try task.store.results(
       of: .evaluation(.student, set: task.inputs.validationIndex, iteration: 0))
+    let usage = task.settings.device.usesTorch ? adapterUsage : task.options.transformersUsage
     return StudentDescription(
       origin: "Fine-tuned from \(Markdown.code(task.settings.models.student.publicName))",
-      pipelineTag: "image-text-to-text", usage: task.options.transformersUsage,
+      pipelineTag: "image-text-to-text", usage: usage,
       baseline: task.validation.answers(in: replies, isZeroShot: true))
   }
 

@@ -139,14 +139,14 @@ func planTask(_ options: TaskSettings, _ run: RunContext, _ inputs: RunInputs) a
   if try run.store.hasFixedInputs() {
     plan = try run.store.requiredTaskPlan()
     try inputs.checkResumedFiles { planner.hashImages(of: plan) }
-    try await inputs.begin(showing: nil)
+    try await inputs.begin(run, showing: nil)
   } else {
     plan = try planner.plan(for: inputs.models.prompted)
     if planner.parameters.hasFixedSize {
       inputs.preparation.logSelection(
         of: plan.split.perIteration ?? 0, from: plan.split.candidates?.count ?? 0)
     }
-    try await inputs.begin(showing: plan.split.training.first?.digest)
+    try await inputs.begin(run, showing: plan.split.training.first?.digest)
     try run.store.setFact(RunStore.taskPromptFact, options.definition.prompt)
     try run.store.fixInputs([.trainingImages(plan.split.training.numbered(after: 0, iteration: 1))])
   }

@@ -33,8 +33,10 @@ struct VLMTrainer {
         let drafts = try builder.pretrainingDrafts(&skips)
         let samples = try builder.samples(from: drafts, &skips)
         try run.store.setFact(Fact.pairs, "\(samples.count)")
-        let arguments = settings.pretrain.extended(
+        var arguments = settings.pretrain.extended(
           to: settings.minSteps.pretrain, samples: samples.count)
+        // The projector is saved in the PEFT adapter, which fine-tuning then continues.
+        if settings.device.usesTorch { arguments.adapters = settings.finetune.adapters }
         return try inputs.plan(.pretraining, of: student, on: samples, arguments)
       }
     }

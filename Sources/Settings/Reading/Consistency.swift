@@ -18,6 +18,7 @@ extension SettingsResolver {
     checkClassifier()
     checkTask()
     checkFineTuning()
+    checkDevice()
     checkAddresses()
     checkTiming()
   }
@@ -137,6 +138,37 @@ extension SettingsResolver {
       refuse(
         "finetune.early_stopping",
         "an external trainer does not report its validation loss; set it to false")
+    }
+  }
+
+  /// Refuses what the PyTorch engine would have to ignore.
+  private func checkDevice() {
+    guard settings.device.usesTorch else { return }
+    let engine = "the PyTorch engine"
+    if settings.engine != nil {
+      refuse("device", "the commands under `engine` take the place of \(engine); remove one")
+    }
+    for role in settings.localRoles {
+      let section = "models.\(role.rawValue)"
+      guard let model = settings.model(of: role) else { continue }
+      if [.int8, .w8a8].contains(model.precision) {
+        refuse(section + ".precision", "\(engine) has f32 and bf16")
+      }
+      if !model.usesOwnTemplate {
+        refuse(section + ".chat_template", "\(engine) uses the model's own template; remove this")
+      }
+      if model.resolution.isAdjusted {
+        refuse(section + ".resolution", "\(engine) neither pads nor trims images")
+      }
+    }
+    guard settings.classifier == nil else { return }
+    if settings.finetune.adapters == nil {
+      refuse(
+        "finetune.lora",
+        "\(engine) trains only with LoRA: set this to true, or use \(key: "engine.train")")
+    }
+    if settings.hasPretraining, settings.pretrain.trained != .projector {
+      refuse("pretrain.trainable", "\(engine) pretrains only the projector")
     }
   }
 

@@ -23,6 +23,8 @@ package struct RunEnvironment {
   }
   /// The name of an endpoint's only model.
   package var servedModel: (EndpointSettings) throws -> String? = { _ in nil }
+  /// The number of the run's devices for the PyTorch engine; nil if they are on other machines.
+  package var deviceCount: Int?
   /// Replaces the default request limit.
   package var requestLimit: Int?
   /// Gives a classifier this many iterations by default, with selection by margin.
@@ -107,9 +109,16 @@ struct DefaultContext {
   }
 
   fileprivate func defaultsToLoRA() throws -> Bool {
+    if settings.device.usesTorch { return true }
     guard prefersLoRA else { return false }
     let count = try environment.parameterCount(settings.models.student.path)
     return count ?? 0 >= RunSettings.loRAParametersMin
+  }
+
+  /// One for each device of the PyTorch engine, because each rank's gradient is copied to the host.
+  /// Nil for the native engine.
+  fileprivate var deviceRanks: Int? {
+    settings.device.usesTorch ? environment.deviceCount ?? Thresholds.clusterDevices : nil
   }
 
   /// Whether a student that is large enough gets LoRA.
@@ -127,6 +136,8 @@ extension RunSettings {
 
 private enum Thresholds {
   static let manyRequests = 10_000
+  /// A coordinator does not know how many workers will join.
+  static let clusterDevices = 4
   /// Selection by margin has paid in runs that are at least this large: see docs/results.md.
   static let selectionRequests = 1_000
   static let selectionImagesPerRequest = 4
@@ -284,16 +295,26 @@ extension DefaultValue<Int> {
   static let batchSize = chosen(
     """
     8 for a task; otherwise 16, but under a limit below \(Thresholds.manyRequests) requests 2 with \
-    lists of answers, and 4 without
+    lists of answers, and 4 without; with \(key: "device"), at least 2 for each virtual rank
     """
   ) { context in
-    guard context.hasFewAnswers else { return context.isTask ? 8 : 16 }
-    return context.hasAnswerLists ? 2 : 4
+    var usual = context.isTask ? 8 : 16
+    if context.hasFewAnswers { usual = context.hasAnswerLists ? 2 : 4 }
+    guard let ranks = context.deviceRanks else { return usual }
+    return max(usual, 2 * (context.given("finetune.virtual_ranks") ?? ranks))
   }
 
   static let virtualRanks = chosen(
-    "4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16"
-  ) { $0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16 }
+    """
+    4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16; \
+    with \(key: "device"), one for each device, or \(Thresholds.clusterDevices) for `comd \
+    coordinator`
+    """
+  ) { $0.deviceRanks ?? ($0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16) }
+
+  static let pretrainingRanks = chosen("16; with \(key: "device"), as for fine-tuning") {
+    $0.deviceRanks
+  }
 
   /// A student that continues through several iterations sees the earlier answers again anyway.
   /// With lists, one epoch has more tokens than two have without.
@@ -328,7 +349,8 @@ extension DefaultValue<Bool> {
   static let lora = chosen(
     """
     true for a student of at least \(RunSettings.loRAParametersMin / 1_000_000) million \
-    parameters, unless \(key: "finetune.trainable") or \(key: "engine.train") rules it out
+    parameters, unless \(key: "finetune.trainable") or \(key: "engine.train") rules it out; true \
+    with \(key: "device")
     """
   ) { try $0.defaultsToLoRA() }
 

@@ -144,6 +144,16 @@ public struct SettingsTable: Sendable {
       \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")) (a VLMEvalKit .tsv).
       """)
 
+  // A run may move to other GPUs, but not to the other engine.
+  public let device = Setting<Device>(
+    "device", .device, in: .member(\.device), flag: SettingFlag("device", in: .student),
+    pin: .text { $0.device.usesTorch ? "torch" : nil },
+    help: """
+      Where vision-language models run: cpu is the native engine. The experimental PyTorch engine \
+      has more model families, and runs on all GPUs (cuda), on one (cuda:N) or on the CPU \
+      (torch-cpu). See docs/gpu.md.
+      """)
+
   // The commands themselves may change, so that a broken one can be fixed.
   public let serveCommand = Setting(
     "engine.serve", .command(with: ["port"], of: EngineSettings.serveNames),

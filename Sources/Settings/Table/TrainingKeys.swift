@@ -74,7 +74,7 @@ public struct TrainingKeys: Sendable {
     virtualRanks = Setting(
       section + ".virtual_ranks", .integer(1...4_096),
       in: .member(\.[training: stage].virtualRanks), for: scopes,
-      default: isFineTuning ? .virtualRanks : .initial, paper: 16,
+      default: isFineTuning ? .virtualRanks : .pretrainingRanks, paper: 16,
       help: """
         The number of data-parallel shards of each batch. It is fixed, so that results do not \
         depend on the number of workers. Use at least the largest number of workers.

@@ -139,6 +139,10 @@ extension ValueType<ChatTemplate> {
     parse: { ChatTemplate.named($0) }, write: { .plain($0.name) })
 }
 
+extension ValueType<Device> {
+  static let device = scalar(.text, Device.allowed, parse: { Device($0) })
+}
+
 extension ValueType<Precision> {
   static func precision(isTrained: Bool) -> Self {
     var type = oneOf(Precision.allCases.filter { $0.isTrainable || !isTrained }) { $0.rawValue }

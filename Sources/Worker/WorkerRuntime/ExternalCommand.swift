@@ -2,10 +2,8 @@ import ComdExecutors
 import Foundation
 import ComdLocations
 import ComdSettings
-import ComdLocks
 
-/// A running command from this machine's engine settings, with all its child processes. They are
-/// terminated when this process exits, for whatever reason.
+/// A running command from this machine's engine settings, whose messages show no secrets.
 final class ExternalCommand: Sendable {
   /// Why a command has not done its work.
   struct Failure: Error, CustomStringConvertible {
@@ -14,9 +12,7 @@ final class ExternalCommand: Sendable {
 
   let logPath: String
   private let command: RedactedCommand
-  private let shell: ChildProcess
-  /// The command keeps running as long as this handle is open.
-  private let lifeline: Mutex<FileHandle?>
+  private let process: SupervisedCommand
 
   /// - Parameters:
   ///   - command: a `/bin/sh` command line with `{name}` placeholders.
@@ -30,26 +26,17 @@ final class ExternalCommand: Sendable {
     }
     var environment = childEnvironment(running: [command])
     for (name, variable) in shell.variables { environment[variable] = values[name] }
-    environment["COMD_COMMAND"] = shell.line
-    let input = Pipe()
-    let log = try openToAppend(logPath)
-    lifeline = Mutex(input.fileHandleForWriting)
-    self.shell = try ChildProcess(
-      program: "/bin/sh", ["-c", ChildProcess.supervisor], environment: environment, input: input,
-      output: log, errors: log)
-    self.shell.onExit { _ in self.stop() }
+    process = try SupervisedCommand(
+      shell.line, environment: environment, log: openToAppend(logPath))
   }
 
   /// Its exit code; nil while it runs.
-  var status: Int32? { shell.exit?.status }
+  var status: Int32? { process.status }
 
-  /// Sends SIGTERM to all its processes, and SIGKILL ten seconds later.
-  func stop() { lifeline.withLock { try? $0.take()?.close() } }
+  func stop() { process.stop() }
 
   /// Returns its exit code. Stops it when the task is cancelled.
-  func wait() async -> Int32 {
-    await withTaskCancellationHandler(operation: shell.wait, onCancel: stop).status
-  }
+  func wait() async -> Int32 { await process.wait() }
 
   func ending(_ status: Int32) -> Failure {
     let output = lastLines(4)
@@ -59,15 +46,5 @@ final class ExternalCommand: Sendable {
   }
 
   /// The tail of its log, with `/` between the lines.
-  func lastLines(_ count: Int) -> String {
-    guard let log = try? FileHandle(forReadingFrom: URL(filePath: logPath)),
-      let size = try? log.seekToEnd()
-    else { return "" }
-    try? log.seek(toOffset: size > 4096 ? size - 4096 : 0)
-    let end = String(decoding: (try? log.readToEnd()) ?? Data(), as: UTF8.self)
-    // Progress bars rewrite their line repeatedly.
-    return command.cleaned(end).split(whereSeparator: \.isNewline).suffix(count)
-      .map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
-      .joined(separator: " / ")
-  }
+  func lastLines(_ count: Int) -> String { process.lastLines(count, clean: command.cleaned) }
 }

@@ -2,9 +2,10 @@ import ComdDomain
 import ComdFormats
 import ComdBlobStore
 import ComdPromptEncoding
+import ComdTorch
 import ComdTransformer
 
-extension JobFailure: Error {
+extension JobFailure {
   /// Classifies the error of a job or training run for the coordinator, mainly by whether other
   /// workers would fail in the same way.
   ///
@@ -18,6 +19,12 @@ extension JobFailure: Error {
     case BlobTransferError.refused(let digest, let reason):
       self = .blobUnavailable(digest, "\(reason)")
     case BlobTransferError.manifest: self = .modelUnusable(model, "\(error)")
+    case let error as TorchError:
+      switch error.kind {
+      case .model: self = .modelUnusable(model, error.description)
+      case .memory: self = .outOfMemory(error.description)
+      case .setup, .child: self = .machineFault(error.description)
+      }
     case let error as FormatError:
       // A file that one machine cannot read may be intact on another.
       if case .unreadable = error.problem {

@@ -7,11 +7,13 @@ import ComdInference
 import ComdKernels
 import Logging
 import ComdSettings
+import ComdTorch
 import ComdTransformer
 import ComdWireFormat
 
-/// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the built-in
-/// engine, or the server that `engine.serve` starts. Fine-tuning jobs go to `engine.train`.
+/// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the native
+/// engine, the PyTorch engine, or the server that `engine.serve` starts. Fine-tuning jobs go to
+/// `engine.train`.
 actor JobRunner {
   private enum State {
     case idle
@@ -26,6 +28,7 @@ actor JobRunner {
   private let library: ModelLibrary
   private let compute: Compute
   private let memoryBytes: Int?
+  private let torch: TorchEngine?
   private let serveCommand: String?
   private let trainer: ExternalTrainer?
   private let folder: String
@@ -47,15 +50,17 @@ actor JobRunner {
   ///   - folder: for the logs and the working files of the commands.
   init(
     library: ModelLibrary, blobs: BlobClient, compute: Compute,
-    memoryBytes: Int? = nil, commands: EngineSettings? = nil, folder: String, activity: Activity,
-    log: Logger
+    memoryBytes: Int? = nil, torch: TorchEngine? = nil, commands: EngineSettings? = nil,
+    folder: String, activity: Activity, log: Logger
   ) throws {
     self.library = library
     self.compute = compute
     self.memoryBytes = memoryBytes
     serveCommand = commands?.serve
     self.log = log
-    runningMax = commands?.serve == nil ? GenerationLimits().batchMax : .max
+    self.torch = torch
+    let capacity = torch.map { 2 * $0.device.torchBatchSize } ?? GenerationLimits().batchMax
+    runningMax = commands?.serve == nil ? capacity : .max
     // The commands run in other folders.
     let folder = URL(filePath: folder).standardizedFileURL.path
     self.folder = folder
@@ -141,6 +146,13 @@ actor JobRunner {
   // MARK: Models
 
   private func load(_ served: ServedModel) async throws -> any Backend {
+    if let torch {
+      let folder = try await library.path(of: served.digest)
+      // A classifier is fast on the CPU, and only the native engine has its heads.
+      if (try? ModelConfig(folder: folder))?.classifier == nil {
+        return TorchBackend(try TorchModel(folder: folder, precision: served.precision), on: torch)
+      }
+    }
     let outline = try await library.outline(of: served)
     let purpose = ModelPurpose.generation(served.precision, on: compute)
     if outline.config.classifier != nil {

@@ -95,7 +95,7 @@ actor ModelLibrary {
   /// - Parameter verifying: whether cached files are compared with their digests.
   func path(of digest: Digest, verifying: Bool = true) async throws -> String {
     let place = folder + "/" + digest.hex
-    let manifest = try await manifest(digest)
+    let manifest = try await includingBase(manifest(digest))
     pins.removeAll { $0.digest == digest }
     pins.append((digest, cache.pin([digest] + manifest.files.map(\.sha256))))
     if pins.count > loadedMax { pins.removeFirst() }
@@ -108,6 +108,19 @@ actor ModelLibrary {
       return place + "/" + (manifest.files.first { !$0.path.hasPrefix("mmproj") } ?? first).path
     }
     return place
+  }
+
+  /// What an adapter of this model has as its file `ModelManifest.baseFileName`.
+  func baseManifest(of model: Digest) async throws -> [UInt8] {
+    try await blobs.bytes(of: manifest(model).base ?? model)
+  }
+
+  /// Adds the files of an adapter's base model, which has no base of its own.
+  private func includingBase(_ adapter: ModelManifest) async throws -> ModelManifest {
+    guard let base = adapter.base else { return adapter }
+    let own = Set(adapter.files.map(\.path))
+    let inherited = try await manifest(base).files.filter { !own.contains($0.path) }
+    return try ModelManifest(files: adapter.files + inherited)
   }
 
   private func manifest(_ digest: Digest) async throws -> ModelManifest {

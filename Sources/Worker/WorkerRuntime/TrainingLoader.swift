@@ -5,6 +5,7 @@ import ComdBlobStore
 import ComdKernels
 import ComdPromptEncoding
 import ComdWireFormat
+import ComdTorch
 import ComdTransformer
 
 /// Fetches everything that a training run needs: the student, the samples, their images and the
@@ -12,35 +13,53 @@ import ComdTransformer
 struct TrainingLoader: Sendable {
   let library: ModelLibrary
   let blobs: BlobClient
+  /// Nil for the native engine.
+  var torch: TorchEngine?
 
   /// Runs on the caller's thread, which is the training thread.
   nonisolated(nonsending) func load(
     _ plan: TrainingPlan, compute: Compute
   ) async throws -> TrainingState {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
-    let student = try await library.student(plan.model, plan.arguments, on: compute)
+    if samples.allSatisfy(\.isValidation) { throw InputError.empty }
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = blobs.cache.pin(shown)
-    let model = student.endingGeneration(asIn: samples)
-    let encoder = try PromptEncoder(model)
-    let inputs = try samples.map { sample in
-      let encoded = try encoder.read(sample)
-      return TrainingInput(
-        images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
-        prefix: encoded.prefix, branches: encoded.branches)
+    let objective: any TrainingObjective
+    if let torch {
+      let folder = try await library.path(of: plan.model)
+      let baseManifest = try await library.baseManifest(of: plan.model)
+      objective = TorchObjective(
+        try TorchTrainer(folder: folder, plan.arguments, on: torch), samples: samples,
+        baseManifest: baseManifest
+      ) { try read($0, pin) }
+    } else {
+      let student = try await library.student(plan.model, plan.arguments, on: compute)
+      objective = try nativeObjective(student, samples, plan.arguments, pin, on: compute)
     }
-    let training = zip(samples, inputs).filter { !$0.0.isValidation }
-    let validation = zip(samples, inputs).filter(\.0.isValidation)
-    if training.isEmpty { throw InputError.empty }
-    let state = TrainingState(
-      plan: plan, model: model, inputs: training.map(\.1), validation: validation.map(\.1),
-      compute: compute)
+    let state = TrainingState(plan: plan, objective)
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {
       try await SavedState(checkpoint, blobs).restore(state.weights, blobs)
     }
     return state
+  }
+
+  private func nativeObjective(
+    _ student: Model, _ samples: [TrainingSample], _ arguments: TrainingArguments,
+    _ pin: BlobCache.Pin, on compute: Compute
+  ) throws -> NativeObjective {
+    let model = student.endingGeneration(asIn: samples)
+    let encoder = try PromptEncoder(model)
+    func input(_ sample: TrainingSample) throws -> TrainingInput {
+      let encoded = try encoder.read(sample)
+      return TrainingInput(
+        images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
+        prefix: encoded.prefix, branches: encoded.branches)
+    }
+    return try NativeObjective(
+      model, arguments, inputs: samples.filter { !$0.isValidation }.map(input),
+      validation: samples.filter(\.isValidation).map(input), compute: compute)
   }
 
   /// The moments and master weights of a shard at the start of training or at a checkpoint.
@@ -64,19 +83,18 @@ struct TrainingLoader: Sendable {
   ) -> ModelImage {
     ModelImage(key: digest.hex) {
       guard let processor else { throw PromptEncoder.Mismatch.noVision }
-      return try decode(digest, pin) { try processor.pixelValues($0, name: digest.hex) }
+      let bytes = try read(digest, pin)
+      do { return try processor.pixelValues(bytes, name: digest.hex) } catch {
+        throw JobFailure.imageUnreadable(digest, "\(error)")
+      }
     }
   }
 
-  private func decode(
-    _ digest: Digest, _ pin: BlobCache.Pin, _ process: ([UInt8]) throws -> PixelValues
-  ) throws -> PixelValues {
+  private func read(_ image: Digest, _ pin: BlobCache.Pin) throws -> [UInt8] {
     defer { withExtendedLifetime(pin) {} }
-    let bytes: [UInt8]
-    do { bytes = try blobs.cache.read(digest) } catch {
-      throw JobFailure.blobUnavailable(digest, "\(error)")
+    do { return try blobs.cache.read(image) } catch {
+      throw JobFailure.blobUnavailable(image, "\(error)")
     }
-    do { return try process(bytes) } catch { throw JobFailure.imageUnreadable(digest, "\(error)") }
   }
 }
 

@@ -1,20 +1,14 @@
 import ComdBlobStore
 import ComdDomain
-import ComdFormats
 import Foundation
 import ComdKernels
 import ComdTransformer
 
-/// What a worker needs to compute training steps: model, samples and arguments.
+/// What a worker needs to compute training steps: an engine's objective, and the arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
   let plan: TrainingPlan
-  let model: Model
-  /// (N): the trained parameters, in the model's own memory.
-  let weights: FloatBuffer
-  private let trainer: Trainer
-  private let inputs: [TrainingInput]
-  private let validation: [TrainingInput]
+  let objective: any TrainingObjective
   private let groups: [ParameterGroup]
   private var order: SampleOrder
   private let schedule: LearningRateSchedule
@@ -22,29 +16,17 @@ struct TrainingState {
   /// Start of the interval that no vote has reported yet; nil before the first gradient.
   private var unreportedSince: ContinuousClock.Instant?
 
-  /// - Parameter model: with the plan's LoRA adapters. Training modifies it in place, so nothing
-  ///   else may use it.
-  init(
-    plan: TrainingPlan, model: Model, inputs: [TrainingInput], validation: [TrainingInput] = [],
-    compute: Compute
-  ) {
+  init(plan: TrainingPlan, _ objective: any TrainingObjective) {
     let arguments = plan.arguments
     self.plan = plan
-    self.model = model.with(matmul: arguments.matmulFormat)
-    self.inputs = inputs
-    self.validation = validation
-    trainer = Trainer(
-      model: self.model, trained: arguments.trained, compute: compute,
-      gradientCheckpointing: arguments.gradientCheckpointing)
-    weights = self.model.parameters[trainer.trainedRange]
-    // The trained weights begin with the projector.
+    self.objective = objective
     let factor = arguments.projectorLearningRate.map { $0 / arguments.learningRate }
-    let projector = factor == nil ? 0 : model.layout.range(of: ParameterLayout.Part.projector).count
+    let projector = factor == nil ? 0 : objective.projectorCount
     groups = [
       ParameterGroup(0..<projector, learningRateFactor: factor ?? 1),
-      ParameterGroup(projector..<weights.count),
+      ParameterGroup(projector..<objective.weights.count),
     ]
-    order = SampleOrder(samples: inputs.count, arguments: arguments)
+    order = SampleOrder(samples: objective.sampleCount, arguments: arguments)
     schedule = LearningRateSchedule(
       base: arguments.learningRate, warmupRatio: arguments.warmupRatio,
       stepsTotal: arguments.stopsEarly ? max(1, plan.epochSteps - 1) : plan.stepsTotal)
@@ -53,18 +35,19 @@ struct TrainingState {
       weightDecay: arguments.weightDecay, maxGradNorm: arguments.maxGradNorm)
   }
 
+  /// (N): the trained parameters.
+  var weights: FloatBuffer { objective.weights }
+  var layout: UInt64 { objective.layout }
+  /// The upload of the student, for when training has ended.
+  var export: UploadQueue.Item {
+    .export(plan.training, weights: weightsDigest, save: objective.exporter())
+  }
+
   /// SHA-256 of the trained weights: equal on every worker after the same step.
   var weightsDigest: Digest {
     var hash = IncrementalHash()
     weights.withUnsafeMutableBufferPointer { hash.update(UnsafeRawBufferPointer($0)) }
     return hash.finish()
-  }
-
-  /// How the student is saved. In f32 inference, rounding it would change answers; in any other
-  /// precision, its weights are rounded at least as much when they are loaded.
-  var encoding: TensorEncoding {
-    plan.arguments.savesBF16 && plan.arguments.inferencePrecision != .f32
-      && model.adapterShareKeptInBF16 >= 0.9 ? .bf16 : .f32
   }
 
   /// A checksum of the trained weights. It detects silent data corruption, not tampering.
@@ -82,24 +65,26 @@ struct TrainingState {
   ) throws -> LossSum {
     unreportedSince = unreportedSince ?? .now
     if plan.isValidation(step: step) {
-      let own = stride(from: rank, to: validation.count, by: plan.arguments.virtualRanks)
-      let sum = try trainer.loss(of: own.map { validation[$0] })
-      _ = try trainer.gradient(
-        of: [], into: gradient, finished: { range, zeros, _ in finished?(range, zeros, sum) })
+      let own = stride(from: rank, to: objective.validationCount, by: plan.arguments.virtualRanks)
+      let sum = try objective.validationLoss(of: Array(own), step: step)
+      _ = try objective.gradient(of: [], step: step, into: gradient) { range, zeros, _ in
+        finished?(range, zeros, sum)
+      }
       return sum
     }
-    let chosen = order.samples(step: step, rank: rank)
-    return try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
+    let chosen = Array(order.samples(step: step, rank: rank))
+    return try objective.gradient(of: chosen, step: step, into: gradient, finished: finished)
   }
 
-  /// The training cost since the last call. All time not spent on gradients counts as exchange.
-  mutating func takeCost(threads: Int) -> WorkCost {
-    var cost = WorkCost()
-    swap(&cost, &trainer.cost)
+  /// Adds the work since the last vote. All time not spent on gradients counts as exchange.
+  mutating func reportWork(in vote: inout StepVote, threads: Int) {
+    let work = objective.takeWork()
+    var cost = work.cost
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
     unreportedSince = .now
-    return cost.withPeak(plan.arguments.precision, threads: threads)
+    vote.cost = cost.withPeak(plan.arguments.precision, threads: threads)
+    vote.skippedAnswers = work.skippedAnswers
   }
 
   /// With early stopping, epoch n has its own cycle, at 1/√n of the rate: any may be the last. The
@@ -140,8 +125,4 @@ struct TrainingStateError: Error, CustomStringConvertible {
   var description: String {
     "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
   }
-}
-
-extension TrainingArguments {
-  fileprivate var matmulFormat: FloatFormat { precision == .bf16 ? .bf16 : .f32 }
 }

@@ -134,7 +134,7 @@ actor TrainingWorker {
       guard !outbox.hasExport, let state, state.plan.training == training, step == steps,
         await exchange.progress?.isWhole == true
       else { return }
-      outbox.put(.export(training, state.model, weights: state.weightsDigest, in: state.encoding))
+      outbox.put(state.export)
     case .endTraining(let training):
       if state?.plan.training == training { await forget() }
     case .welcome, .refused, .helloWanted, .assign, .acknowledge, .cancel, .drain, .testLinks:
@@ -156,15 +156,16 @@ actor TrainingWorker {
     case .vote(var vote):
       guard vote.attempt == attempt, vote.training == state?.plan.training else { return }
       vote.computing = times.ofAll
-      vote.cost = state?.takeCost(threads: compute.threads)
+      state?.reportWork(in: &vote, threads: compute.threads)
       vote.ranks = sums.checks.sorted { $0.key < $1.key }
         .map { RankCheck(rank: $0.key, check: $0.value) }
       if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }
       log.debug("\(vote.training) step \(vote.step), attempt \(vote.attempt): loss \(vote.loss)")
       lastVote = vote
       send(.vote(vote))
-    case .progressed(let training, let progress):
+    case .progressed(let training, var progress):
       guard let state, training == state.plan.training else { return }
+      progress.layout = state.layout
       if progress.isWhole {
         if progress.step > lastWholeStep + 1 {
           log.info("\(training): ready at step \(progress.step) of \(state.plan.stepsTotal)")

@@ -1,12 +1,10 @@
 import ComdDomain
 import ComdExecutors
-import ComdFormats
 import Foundation
 import ComdBlobStore
 import Logging
 import ComdWireFormat
 import ComdLocks
-import ComdTransformer
 import ComdTransport
 
 /// The pending uploads. For each training run it keeps only the shards of the newest checkpoint: if
@@ -51,11 +49,12 @@ actor UploadQueue {
     ///   wanted.
     case shard(
       TrainingID, step: Int, shard: Int, copy: @Sendable () async -> ShardCopy?)
-    case export(TrainingID, Model, weights: Digest, in: TensorEncoding = .f32)
+    /// - Parameter save: writes the student into a folder.
+    case export(TrainingID, weights: Digest, save: @Sendable (String) throws -> Void)
 
     var training: TrainingID {
       switch self {
-      case .shard(let training, _, _, _), .export(let training, _, _, _): training
+      case .shard(let training, _, _, _), .export(let training, _, _): training
       }
     }
   }
@@ -127,12 +126,12 @@ actor UploadQueue {
         SavedShard(
           shard: shard, weights: try await store(copy.weights),
           moments: try await store(copy.moments)))
-    case .export(let training, let model, let weights, let encoding):
+    case .export(let training, let weights, let save):
       let place = "\(folder)/exports/\(training.iteration)"
       try? FileManager.default.removeItem(atPath: place)
       try FileManager.default.createDirectory(
         atPath: place, withIntermediateDirectories: true)
-      try model.save(folder: place, precision: encoding)
+      try save(place)
       let digest = try await library.publish(folder: place)
       try? FileManager.default.removeItem(atPath: place)
       return .exported(TrainingExport(training: training, model: digest, weights: weights))

@@ -5,6 +5,7 @@ public import ComdBlobStore
 import ComdKernels
 public import Logging
 public import ComdSettings
+import ComdTorch
 public import ComdTransport
 
 /// What a worker needs to start.
@@ -29,6 +30,8 @@ public struct WorkerOptions: Sendable {
   public var advertised: String?
   /// How long to wait for a coordinator; nil: forever.
   public var awayMax: Duration?
+  /// Where vision-language models run.
+  public var device = Device.cpu
   /// This machine's commands for external inference and training.
   public var engine: EngineSettings?
   /// The folder in which a coordinator on this machine links its large files, and its workers keep
@@ -90,15 +93,7 @@ public enum WorkerError: Error, CustomStringConvertible {
     case .refused(.protocolVersion(let ours, let yours)):
       "the coordinator uses protocol version \(ours), but this worker uses \(yours): "
         + "install the same version of comd on both"
-    case .refused(.kernelSet(let ours, let yours))
-    where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
-      yours.hasPrefix(externalAnswers)
-        ? "the run's settings have no `engine.serve`: start the worker without --engine"
-        : "the run's settings have `engine.serve`: start the worker with --engine and a file with "
-          + "this machine's commands"
-    case .refused(.kernelSet(let ours, let yours)):
-      "the run is pinned to the kernel set \(ours), but this machine has \(yours): "
-        + "results would not be bit-identical"
+    case .refused(.kernelSet(let ours, let yours)): kernelSetMismatch(run: ours, worker: yours)
     case .refused(.revoked): "this worker's key has been revoked"
     case .refused(.nameInUse(let address)):
       "another process runs under this worker's name"
@@ -143,6 +138,10 @@ public struct WorkerService: Sendable {
     defer { withExtendedLifetime(lock) {} }
     let spool = try Spool(path: folder + "/spool")
 
+    let torch = try torchEngine()
+    defer { torch?.close() }
+    let kernelSetPrefix = try await kernelSetPrefix(torch)
+
     try makeFolder(folder + "/models")
     let access = options.access
     let security = ClientSecurity.curve(access.keys, serverKey: access.coordinatorPublicKey)
@@ -181,19 +180,19 @@ public struct WorkerService: Sendable {
       library: library, blobs: blobs, folder: folder, control: control, log: log)
     let activity = Activity()
     let rank = try TrainingWorker(
-      me: me, loader: TrainingLoader(library: library, blobs: blobs), mesh: mesh,
+      me: me, loader: TrainingLoader(library: library, blobs: blobs, torch: torch), mesh: mesh,
       members: members, activity: activity, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)
     let runner = try JobRunner(
       library: library, blobs: blobs, compute: compute,
-      memoryBytes: options.memoryBytes.map { Int($0) }, commands: options.engine,
+      memoryBytes: options.memoryBytes.map { Int($0) }, torch: torch, commands: options.engine,
       folder: folder + "/engine", activity: activity, log: log)
     let session = WorkerSession(
       identity: WorkerHello(
         protocolVersion: protocolVersion, worker: me, threads: options.threads,
         memoryBytes: options.memoryBytes ?? Int64(ProcessInfo.processInfo.physicalMemory),
-        kernelSet: (options.engine?.serve == nil ? "" : externalAnswers) + compute.kernelSet,
+        kernelSet: kernelSetPrefix + compute.kernelSet,
         peerEndpoint: announced(mesh.endpoint, host: options.advertised),
         peerPublicKey: peerKeys.publicKey,
         models: options.engine?.train == nil ? [] : [ExternalFineTuning.model]),
@@ -235,6 +234,8 @@ public struct WorkerService: Sendable {
         if !(error is CancellationError) { failure = error }
       }
       group.cancelAll()
+      // The training thread may be waiting for the child.
+      torch?.close()
       await runner.close()
       await control.close()
       await bulk.close()
@@ -243,6 +244,29 @@ public struct WorkerService: Sendable {
       if end == .runOver { features.removeAll() }
       return end ?? .stopped
     }
+  }
+
+  private func torchEngine() throws -> TorchEngine? {
+    guard options.device.usesTorch else { return nil }
+    log.notice("\(TorchEngine.experimentalNotice)")
+    return try TorchEngine(
+      on: options.device, threads: options.threads, variables: pythonEnvironment()
+    ) { [log] in log.warning("\($0)") }
+  }
+
+  /// Starts the child, so that a missing package or device ends the worker before it joins a run.
+  private func kernelSetPrefix(_ torch: TorchEngine?) async throws -> String {
+    guard let torch else {
+      return options.engine?.serve == nil ? "" : WorkerEngine.server.kernelSetPrefix
+    }
+    let environment = try await withTaskCancellationHandler {
+      try await withTaskExecutorPreference(ThreadExecutor(label: "torch")) {
+        try torch.environment()
+      }
+    } onCancel: {
+      torch.close()
+    }
+    return WorkerEngine.torch.kernelSetPrefix + environment.modelVersions + "+"
   }
 
   private func listen<Socket>(

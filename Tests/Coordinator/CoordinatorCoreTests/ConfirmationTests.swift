@@ -228,7 +228,7 @@ struct ConfirmationTests {
   func servers() throws {
     var driver = Driver(instructions: 1) {
       $0.verification = all
-      $0.hasExternalEngine = true
+      $0.engine = .server
     }
     _ = driver.join(alice, kernelSet: "server+k")
     _ = driver.join(bob, kernelSet: "server+k")

@@ -113,6 +113,24 @@ struct LyingWorkerTests {
     #expect(effects.steps(to: bob).first?.members.map(\.worker) == [bob, carol])
   }
 
+  @Test("about its parameters' layout first is outvoted, and the only one that is named")
+  func layout() throws {
+    var group = Group([alice, bob, carol], samples: 100)
+    var progress = TrainingProgress(
+      rollbackGeneration: 0, elements: Group.elements, step: 0, isWhole: true,
+      kept: ChunkSet(none: 8))
+    progress.layout = 9
+    var effects = group.driver.say(.trainingStatus(group.training, .following(progress)), alice)
+    effects += group.ready(bob) + group.ready(carol)
+    for _ in 0..<2 {
+      let plan = try #require(effects.steps(to: bob).last)
+      #expect(plan.members.map(\.worker) == [bob, carol])
+      effects += group.vote(bob, plan) + group.vote(carol, plan)
+    }
+    #expect(effects.committed == [0, 1])
+    #expect(effects.notes.filter(\.isWarning) == [.otherLayout(group.training, on: alice)])
+  }
+
   @Test("in its votes is excluded, even if it owns the shards; the others stay")
   func votes() throws {
     var group = Group([alice, bob, carol], samples: 100)

@@ -36,7 +36,7 @@ extension Job {
     case .scores, .preference:
       result.scores = fairScores
       result.text = fairScores.description
-    case .text, .json: result.text = plausibleText(&random)
+    case .text, .json, .selfTest: result.text = plausibleText(&random)
     }
     return result
   }

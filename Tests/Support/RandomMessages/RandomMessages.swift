@@ -107,7 +107,7 @@ package struct RandomMessages: RandomValues {
       form: pick([
         .text, .scores(lead: text()), .preference(lead: text()),
         .choice([name(), name()], lead: text()), .classification([name(), name()], lead: text()),
-        .json(schema: name()), .features(count: pick([1, 1 << 16])),
+        .json(schema: name()), .features(count: pick([1, 1 << 16])), .selfTest,
       ]))
   }
 
@@ -125,11 +125,24 @@ package struct RandomMessages: RandomValues {
 
   package mutating func progress(isSummed: Bool) -> TrainingProgress {
     let shards = pick([0, 1, 64, 200])
-    return TrainingProgress(
+    var progress = TrainingProgress(
       rollbackGeneration: counter(), elements: number(.elements), step: number(.steps),
       isWhole: upTo(1) == 0,
       kept: set(of: shards),
       summed: isSummed ? SummedShards(attempt: counter(), shards: set(of: shards)) : nil)
+    progress.layout = word()
+    return progress
+  }
+
+  private mutating func vote() -> StepVote {
+    var vote = StepVote(
+      training: training(), attempt: counter(), step: number(.steps),
+      loss: pick([0, 0.693, .infinity, -0.0]), tokens: Int64(number(.tokens)),
+      sums: several(16) {
+        ShardSum(shard: $0.upTo(65_535), sumOfSquares: $0.pick([0, 2.5]), check: $0.word())
+      }, computing: .nanoseconds(upTo(1_000_000)), cost: cost())
+    vote.skippedAnswers = upTo(3)
+    return vote
   }
 
   package mutating func set(of count: Int) -> ChunkSet {
@@ -206,15 +219,7 @@ package struct RandomMessages: RandomValues {
           trainingStatus: upTo(1) == 0 ? nil : trainingStatus(upTo(3)), activity: name()))
     case 2: .reports(several(5) { $0.report() })
     case 3: .trainingStatus(training(), trainingStatus(upTo(3)))
-    case 4:
-      .vote(
-        StepVote(
-          training: training(), attempt: counter(), step: number(.steps),
-          loss: pick([0, 0.693, .infinity, -0.0]), tokens: Int64(number(.tokens)),
-          sums: several(16) {
-            ShardSum(
-              shard: $0.upTo(65_535), sumOfSquares: $0.pick([0, 2.5]), check: $0.word())
-          }, computing: .nanoseconds(upTo(1_000_000)), cost: cost()))
+    case 4: .vote(vote())
     case 5: .shardSaved(training(), step: number(.steps), saved())
     case 6: .exported(TrainingExport(training: training(), model: digest(), weights: digest()))
     case 7:

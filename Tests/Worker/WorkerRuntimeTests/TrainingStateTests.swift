@@ -17,6 +17,22 @@ extension FloatBuffer {
   fileprivate var bytes: [UInt8] { Array(payload.bytes) }
 }
 
+extension TrainingState {
+  fileprivate init(
+    plan: TrainingPlan, model: Model, inputs: [TrainingInput], validation: [TrainingInput] = [],
+    compute: Compute
+  ) {
+    self.init(
+      plan: plan,
+      NativeObjective(
+        model, plan.arguments, inputs: inputs, validation: validation, compute: compute))
+  }
+
+  fileprivate var native: NativeObjective {
+    get throws { try #require(objective as? NativeObjective) }
+  }
+}
+
 @Suite("The training state")
 struct TrainingStateTests {
   let path = fixture("Transformer/llama-bias")
@@ -104,9 +120,9 @@ struct TrainingStateTests {
     plan.arguments.inferencePrecision = inference
     var state = try state(plan)
     // As in a published model.
-    roundToBF16(state.model.parameters, on: compute)
+    try roundToBF16(state.native.model.parameters, on: compute)
     try advance(&state, ReplicaState(zeros: state.weights.count, .f32), step: 0)
-    #expect(state.encoding == (isBF16 ? .bf16 : .f32))
+    #expect(try state.native.encoding == (isBF16 ? .bf16 : .f32))
   }
 
   @Test("moves the projector at its own learning rate")
@@ -230,7 +246,7 @@ struct TrainingStateTests {
     let exported = try ComdWorkerRuntime.student(of: first.plan, at: checkpoint, base: path) {
       try $0 == first.plan.dataset ? encode([TrainingSample]()) : cache.read($0)
     }
-    #expect(exported.parameters.array == first.model.parameters.array)
+    #expect(try exported.parameters.array == first.native.model.parameters.array)
     let restored = ReplicaState(zeros: count, gradientFormat)
     for shard in 0..<8 {
       let range = shardRange(shard, of: count, shards: 8)
@@ -242,7 +258,7 @@ struct TrainingStateTests {
     try advance(&first, moments, step: 2)
     try advance(&second, restored, step: 2)
     #expect(second.weightsDigest == first.weightsDigest)
-    #expect(second.model.parameters.array == first.model.parameters.array)
+    #expect(try second.native.model.parameters.array == first.native.model.parameters.array)
   }
 
   @Test("with LoRA trains only the adapters and exports a merged, fine-tuned student")
@@ -253,7 +269,7 @@ struct TrainingStateTests {
     let moments = ReplicaState(zeros: state.weights.count, .f32)
     for step in 0..<3 { try advance(&state, moments, step: step) }
     let folder = try TemporaryFolder()
-    try state.model.save(folder: folder.path)
+    try state.native.model.save(folder: folder.path)
     let result = try Model.load(folder.path)
     for parameter in student.layout.parameters {
       let isTarget = adapters.targets.contains { parameter.name.contains($0.rawValue + ".weight") }

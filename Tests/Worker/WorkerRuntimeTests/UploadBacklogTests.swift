@@ -37,8 +37,7 @@ struct UploadBacklogTests {
     var backlog = UploadBacklog()
     backlog.put(shard(0, step: 10))
     #expect(!backlog.hasExport)
-    let student = try Model.load(fixture("Transformer") + "/llama")
-    backlog.put(.export(.pretraining, student, weights: Digest(hashing: "w".utf8)))
+    backlog.put(.export(.pretraining, weights: Digest(hashing: "w".utf8)) { _ in })
     for _ in 0..<3 {
       #expect(backlog.hasExport)
       _ = backlog.take()

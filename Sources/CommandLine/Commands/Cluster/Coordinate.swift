@@ -32,8 +32,9 @@ struct Coordinate: AsyncParsableCommand {
   func run() async throws {
     var reporter = terminal
     if facts.json { reporter.onStatus = { try? printJSON($0) } }
-    let run = try Run(
-      settings.options(), folder: folder, resultsFrom: others.resultsFrom, reporter)
+    var options = try settings.options()
+    options.defaults.hasLocalWorkers = false
+    let run = try Run(options, folder: folder, resultsFrom: others.resultsFrom, reporter)
     let result = try await withDashboard(of: run, allowsOtherPort: false) {
       try await run.coordinate(keys: keys) { notifySystemd("READY=1") }
     }

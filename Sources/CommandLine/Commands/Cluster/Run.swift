@@ -54,7 +54,8 @@ struct RunCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let options = try file.options(applying: flags.apply)
+    var options = try file.options(applying: flags.apply)
+    options.defaults.workers = workers
     if file.config == nil, options.teacher.model.isEmpty, options.images == nil {
       if let earlier = others.resultsFrom {
         // The config file of an earlier version has keys that are gone.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Comd
+import ComdDomain
 import ComdExecutors
 import Foundation
 import ComdKernels
@@ -18,6 +19,7 @@ struct Work: AsyncParsableCommand {
 
       Example:
         comd worker --access w1.access --dir /var/tmp/comd-w1 --memory 8GiB
+        comd worker --access w2.access --dir /var/tmp/comd-w2 --device cuda:1
       """)
 
   @Option(help: "The worker's access file, from `comd init`.", completion: .file())
@@ -33,6 +35,7 @@ struct Work: AsyncParsableCommand {
       valueName: "file"),
     completion: .file())
   var engine: String?
+  @OptionGroup var device: DeviceOption
   @Option(help: "Maximum memory to use (default: the machine's memory).")
   var memory: Bytes?
   @Option(
@@ -84,6 +87,9 @@ struct Work: AsyncParsableCommand {
   func validate() throws {
     try require("--threads", threads, in: 1...256)
     try require("--grace", grace, in: 0...86_400)
+    if engine != nil, device.value.usesTorch {
+      throw ValidationError("Pass either --engine or --device.")
+    }
     if let advertise { try requireReachable("--advertise", host: advertise) }
   }
 
@@ -133,6 +139,7 @@ struct Work: AsyncParsableCommand {
       access: first, folder: folder, threads: threads, pinsThreads: pinsThreads,
       memoryBytes: memory?.count, cacheBytes: cache?.count, featureBytes: featureCache?.count,
       ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax, engine: engine)
+    options.device = device.value
     options.sharedFolder = shared
     let (moves, moved) = AsyncStream.makeStream(of: AccessFile.self)
     // Wait for the worker to stop before its folder is reused.

@@ -28,6 +28,7 @@ struct DataCheck: AsyncParsableCommand {
     reporter.serviceLog = makeQuietLogger
     var options = try settings.options()
     options.defaults.announcesSaving = folder != nil
+    options.defaults.hasLocalWorkers = false
     let run = try Run(
       options, folder: folder ?? scratch.path + "/run",
       resultsFrom: others.resultsFrom, reporter)

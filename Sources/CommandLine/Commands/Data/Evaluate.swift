@@ -55,7 +55,7 @@ struct Evaluate: AsyncParsableCommand {
       discussion: "Models with the same vision tower, such as students, encode each image once.",
       valueName: "folder"))
   var features: String?
-  @OptionGroup var computing: ComputeOptions
+  @OptionGroup var computing: InferenceFlags
   @OptionGroup var facts: FactOptions
 
   func validate() throws {

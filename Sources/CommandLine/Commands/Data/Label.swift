@@ -64,7 +64,8 @@ struct Label: AsyncParsableCommand {
 
   func run() async throws {
     let logFile = LogFile()
-    let options = try file.options(applying: flags.apply)
+    var options = try file.options(applying: flags.apply)
+    options.defaults.workers = workers
     guard !options.teacher.model.isEmpty, let images = options.images, options.prompt != nil else {
       throw ComdError.invalidInput("pass --teacher, --images and --prompt")
     }

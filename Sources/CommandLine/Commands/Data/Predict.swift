@@ -52,7 +52,7 @@ struct Predict: AsyncParsableCommand {
         + "beside it.",
       valueName: "config"), completion: .file())
   var cluster: String?
-  @OptionGroup var computing: ComputeOptions
+  @OptionGroup var computing: InferenceFlags
 
   func validate() throws {
     if !Teacher(model).isEndpoint { try requireModel("<model>", model) }

@@ -38,6 +38,7 @@ struct ReviewCommand: AsyncParsableCommand {
         + "limit, up to 500).", valueName: "count"))
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions
+  @OptionGroup var device: DeviceOption
   @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
 
@@ -48,7 +49,7 @@ struct ReviewCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let session = try ReviewSession(run: folder, terminal)
+    let session = try ReviewSession(run: folder, on: device.value, terminal)
     defer { session.close() }
     let serve = { @Sendable [listen, folder] in
       try await serveReview(.disagreements, at: listen, runFolder: folder) {

@@ -97,6 +97,11 @@ struct Export: ParsableCommand {
       return try facts.show(metadata, or: ([out] + lines).joined(separator: "\n"))
     }
     let view = try RunStore(reading: dir)
+    if try view.kernelSet().map(WorkerEngine.init) == .torch {
+      throw ComdError.failed(
+        "the PyTorch engine's checkpoints cannot be exported. At the run's end, \(dir)/student is a "
+          + "PEFT adapter")
+    }
     let trainings = try view.trainings()
     if trainings.isEmpty, try !view.students().isEmpty {
       throw ComdError.failed("a classifier has no checkpoints; to export it, end --out with .onnx")

@@ -10,6 +10,7 @@ import ComdJSON
 import Logging
 import ComdPromptEncoding
 import ComdSchemas
+import ComdTorch
 import ComdTransformer
 
 struct Generate: AsyncParsableCommand {
@@ -44,7 +45,7 @@ struct Generate: AsyncParsableCommand {
   var conversation: String?
   @Flag(help: "Continue the prompt as plain text, without a chat template.")
   var raw = false
-  @OptionGroup var computing: ComputeOptions
+  @OptionGroup var computing: InferenceFlags
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
@@ -53,11 +54,15 @@ struct Generate: AsyncParsableCommand {
     if !(topP > 0 && topP <= 1) {
       throw ValidationError("--top-p takes a number above 0, up to 1.")
     }
+    if computing.device.value.usesTorch, raw || schema != nil {
+      throw ValidationError("--raw and --schema are only for the native engine: omit --device.")
+    }
     try requireFile("--image", image)
     try requireFile("--schema", schema)
   }
 
   func run() async throws {
+    if computing.device.value.usesTorch { return try await runInTorch() }
     let form = try schema.map { ReplyForm.json(schema: try readSchema($0)) } ?? .text
     let path = try model.path
     let options = computing.options
@@ -82,7 +87,24 @@ struct Generate: AsyncParsableCommand {
       log("comd: the token limit was reached, so comd completed the document", .warning)
     }
     // Unlike `result.text`, this text includes the reasoning.
-    let text = tokenizer.decode(result.tokens)
+    try show(tokenizer.decode(result.tokens), of: result)
+  }
+
+  private func runInTorch() async throws {
+    let options = computing.options
+    let template = try ChatTemplate.forTorch(named: conversation)
+    let path = try ModelSource.path(of: model.model, on: options.device, terminal)
+    let backend = try options.torchBackend(path, options.precision(of: path, terminal), terminal)
+    let images = try [image].compactMap(\.self).map { try InputImage(file: $0) }
+    let request = GenerationRequest(
+      model: try Digest(ofModelAt: path, on: options.device),
+      prompt: template.prompt([.user(prompt, images: images.map(\.digest))]),
+      sampling: Sampling(temperature: temperature, topP: topP, maxTokens: maxTokens, seed: seed))
+    let result = try await answer(request, images, on: backend)
+    try show(result.text, of: result)
+  }
+
+  private func show(_ text: String, of result: GenerationResult) throws {
     guard facts.json else {
       // In some chat templates, an answer's first token has the space after `Assistant:`.
       return printAnswer(raw ? text : String(text.trimmingPrefix(" ")))

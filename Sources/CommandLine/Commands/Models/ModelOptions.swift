@@ -32,6 +32,37 @@ package struct ComputeOptions: ParsableArguments {
 
 extension Precision: ExpressibleByArgument {}
 
+/// `--device`, for a command that has no settings of a run.
+struct DeviceOption: ParsableArguments {
+  @Option(
+    name: .customLong("device"),
+    help: ArgumentHelp(
+      "Where vision-language models run: \(Device.allowed).",
+      discussion: "All but cpu use the experimental PyTorch engine. See docs/gpu.md.",
+      valueName: "device"))
+  var value = Device.cpu
+}
+
+extension Device: ExpressibleByArgument {}
+
+/// How a command runs its model.
+struct InferenceFlags: ParsableArguments {
+  @OptionGroup var computing: ComputeOptions
+  @OptionGroup var device: DeviceOption
+
+  func validate() throws {
+    if computing.pinsThreads, device.value.usesTorch {
+      throw ValidationError("--pin is only for the native engine: omit it, or --device.")
+    }
+  }
+
+  var options: InferenceOptions {
+    var options = computing.options
+    options.device = device.value
+    return options
+  }
+}
+
 /// The value of `--precision`.
 struct RequestedPrecision {
   /// The precision that the user has chosen, or nil for `auto`.

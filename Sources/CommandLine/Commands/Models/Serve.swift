@@ -4,10 +4,12 @@ import ComdChatServer
 import ComdChatTemplates
 import Comd
 import ComdDomain
+import ComdFormats
 import Foundation
 import ComdInference
 import ComdJSON
 import ComdTasks
+import ComdTorch
 import ComdTransformer
 
 struct Serve: AsyncParsableCommand {
@@ -55,7 +57,7 @@ struct Serve: AsyncParsableCommand {
   @Flag(help: "Save the images that the fallback has answered, to train the next student on them.")
   var keepImages = false
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
-  @OptionGroup var computing: ComputeOptions
+  @OptionGroup var computing: InferenceFlags
 
   /// Any client can make the fallback send a request.
   static let defaultMaxTeacherRequests = 10_000
@@ -68,8 +70,9 @@ struct Serve: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let path = try ModelSource.path(of: model, terminal)
     let options = computing.options
+    let path = try ModelSource.path(of: model, on: options.device, terminal)
+    let usesTorch = options.device.usesTorch(forModelAt: path)
     var fallback = try teacher.make()
     fallback?.keepsImages = keepImages
     if !stdio, teacher.maxTeacherRequests == nil, fallback?.teacher.budget == nil {
@@ -82,6 +85,9 @@ struct Serve: AsyncParsableCommand {
         student: path, template: conversation, options: options, fallback: fallback, terminal)
       backend = try plan.load()
       predictor = plan.predictor(on: backend)
+    } else if usesTorch {
+      _ = try ChatTemplate.forTorch(named: conversation)
+      backend = try options.torchBackend(path, options.precision(of: path, terminal), terminal)
     } else {
       backend = try LocalBackend(
         loading: path, options.precision(of: path, terminal), on: options.compute())
@@ -95,13 +101,18 @@ struct Serve: AsyncParsableCommand {
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
     let address = host == "all" ? nil : host
     let chat = backend as? LocalBackend
-    let task = predictor.map { ServedTask($0, isStrict: chat == nil || $0.hasFallback) }
+    let isClassifier = chat == nil && !usesTorch
+    let task = predictor.map { ServedTask($0, isStrict: isClassifier || $0.hasFallback) }
     let server: ChatServer
     if let chat {
       let template = try ChatTemplate(
         named: conversation, chat.model.tokenizer, chat.model.config, of: model)
       server = try ChatServer(
         chat, template: template, name: name, host: address, port: port, task: task)
+    } else if usesTorch {
+      server = try ChatServer(
+        torch: backend, defaults: GenerationConfig(folder: path), name: name, host: address,
+        port: port, task: task)
     } else if let task {
       server = ChatServer(task, name: name, host: address, port: port)
     } else {

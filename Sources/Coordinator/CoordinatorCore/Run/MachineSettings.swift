@@ -20,8 +20,8 @@ public struct MachineSettings: Hashable, Sendable {
   public private(set) var protocolVersion = ComdDomain.protocolVersion
   /// The models that endpoints serve. No other worker is given their jobs.
   public var servedModels: [Digest] = []
-  /// Whether workers use an external inference engine instead of the built-in one.
-  public var hasExternalEngine = false
+  /// The engine that workers need.
+  public var engine = WorkerEngine.native
   /// Whether any result depends bitwise on the workers' kernels.
   public var dependsOnKernels = true
   /// Which results a second worker has to confirm; nil for none.

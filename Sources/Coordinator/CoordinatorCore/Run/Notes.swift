@@ -28,6 +28,11 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case sumsDiffer(TrainingID, step: Int, on: [WorkerID])
   /// A gradient differed when another worker recomputed it.
   case gradientsDiffer(TrainingID, step: Int)
+  /// A nondeterministic engine has computed a loss or a gradient that is not finite.
+  case retryingNonFinite(TrainingID, step: Int)
+  /// The worker's parameters have other names, shapes or initial values than most workers'.
+  case otherLayout(TrainingID, on: WorkerID)
+  case answersSkipped(TrainingID, step: Int, count: Int)
   case weightsDiffer(TrainingID, exported: Digest, other: Digest, on: WorkerID)
   /// No worker has the state after the last committed step any more, so training was rolled back.
   case steppedBack(TrainingID, from: Int, to: Int)
@@ -52,8 +57,8 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
-      .trainingFailed, .slowMember, .unreachable,
-      .aborted:
+      .trainingFailed, .slowMember, .unreachable, .retryingNonFinite, .otherLayout,
+      .answersSkipped, .aborted:
       true
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .validated, .phase:
@@ -95,6 +100,15 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .gradientsDiffer(let training, let step):
       "\(training) step \(step): workers computed different results. Recomputing the step until "
         + "the faulty worker is identified"
+    case .retryingNonFinite(let training, let step):
+      "\(training) step \(step): the loss or the gradient is not finite. Computing it again"
+    case .otherLayout(let training, let worker):
+      "\(training) continues without \(worker.name), whose trained parameters differ from the "
+        + "others' in their names, shapes or initial values. Give all workers the same Python "
+        + "packages, and devices with the same precision"
+    case .answersSkipped(let training, let step, let count):
+      "\(training) step \(step) has skipped \(count) \(count == 1 ? "answer" : "answers"), for the "
+        + "context length or another reason in the workers' logs. Try a lower --resolution"
     case .weightsDiffer(let training, let exported, let other, let worker):
       "\(training): weights \(exported) were exported, but \(worker) has \(other)"
     case .steppedBack(let training, let from, let to):

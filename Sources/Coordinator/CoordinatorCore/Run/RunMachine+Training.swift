@@ -42,6 +42,7 @@ extension RunMachine {
     var machine = TrainingMachine(
       begun, records: memberRecords, verification: settings.verification, isNew: isNew,
       timing: settings.timing, at: now)
+    machine.isDeterministic = settings.engine.hasDeterministicGradients
     for member in scheduler.registry.all where member.hello.served.isEmpty {
       machine.joined(member.id, member.hello, at: now, &effects)
       if member.draining { machine.drain(member.id) }

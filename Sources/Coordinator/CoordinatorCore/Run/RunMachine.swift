@@ -48,11 +48,11 @@ public struct RunMachine: Sendable {
     for training in restored.trainings { trainings[training.plan.training] = training }
     let registry = WorkerRegistry(
       revoked: revoked, kernelSet: settings.kernelSet, protocolVersion: settings.protocolVersion,
-      hasExternalEngine: settings.hasExternalEngine, dependsOnKernels: settings.dependsOnKernels)
+      engine: settings.engine, dependsOnKernels: settings.dependsOnKernels)
     var board = JobBoard(
       created: max(restored.jobsCreated, restored.jobs.last?.job.id.number ?? 0),
       limits: settings.limits, timing: settings.timing)
-    board.hasExternalEngine = settings.hasExternalEngine
+    board.hasExternalEngine = settings.engine != .native
     board.verification = settings.verification
     board.open.keepsHomes = settings.isDurable
     board.servers.expect(settings.servedModels + [ExternalFineTuning.model])
@@ -90,7 +90,7 @@ public struct RunMachine: Sendable {
     case .lookedUp(let asked, let found): scheduler.board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Endpoints may return different answers to the same request.
-      if settings.hasExternalEngine { break }
+      if !settings.engine.hasDeterministicAnswers { break }
       scheduler.board.recalled(report, from: worker, accepted, &effects)
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }

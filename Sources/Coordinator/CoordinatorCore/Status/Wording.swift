@@ -6,13 +6,7 @@ func text(of refusal: Refusal) -> String {
   switch refusal {
   case .protocolVersion(let ours, let yours):
     "it uses protocol version \(yours), the coordinator uses \(ours): install the same release"
-  case .kernelSet(let ours, let yours)
-  where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
-    yours.hasPrefix(externalAnswers)
-      ? "it uses an external engine, but this run's config has no `engine.serve`"
-      : "this run's config has `engine.serve`: start the worker with --engine"
-  case .kernelSet(let ours, let yours):
-    "its kernel set is \(yours), the run's is \(ours): results would not be bit-identical"
+  case .kernelSet(let ours, let yours): kernelSetMismatch(run: ours, worker: yours)
   case .revoked: "its key is revoked"
   case .nameInUse(let address):
     "another process is using its name" + (address.isEmpty ? "" : " at \(address)")

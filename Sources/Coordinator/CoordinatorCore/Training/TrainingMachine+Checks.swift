@@ -11,6 +11,7 @@ extension TrainingMachine {
     _ round: Round, _ totals: StepTotals, _ sums: [ShardSum], at now: Moment,
     _ effects: inout Effects
   ) -> Bool {
+    guard isDeterministic else { return !totals.isFinite && retry(round, at: now, &effects) }
     let isDrawn = verification?.draws(plan, step: round.plan.step) ?? false
     guard isDrawn || check != nil || !totals.isFinite,
       quorum(at: now).whole.count(where: { participants[$0]?.draining == false }) > 1
@@ -72,6 +73,20 @@ extension TrainingMachine {
     }
     return true
   }
+
+  /// Without determinism, a gradient that is not finite shows no fault of a member, and the first
+  /// finite one is accepted. Members are suspected only if it happens again and again.
+  ///
+  /// - Returns: false if nothing is left to try.
+  private mutating func retry(_ round: Round, at now: Moment, _ effects: inout Effects) -> Bool {
+    nonFiniteAttempts += 1
+    if nonFiniteAttempts > Self.retriesWithAllMembers { return excludeAnother(of: round, at: now) }
+    effects.note(.retryingNonFinite(plan.training, step: round.plan.step))
+    activeAttempt = nil
+    mode = .between
+    return true
+  }
+  private static let retriesWithAllMembers = 2
 
   /// A single member may add a NaN to the others' gradients. So the step is retried without each
   /// member in turn, up to four: if training has diverged, no member is at fault.

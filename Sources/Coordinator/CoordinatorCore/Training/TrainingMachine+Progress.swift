@@ -39,21 +39,29 @@ extension TrainingMachine {
     }
   }
 
-  /// All workers train the same model, so the majority reports its size correctly. A committed step
-  /// proves it.
-  private mutating func countElements(_ progress: TrainingProgress, of worker: WorkerID) {
-    if elements == progress.elements || !lastVoters.isEmpty { return }
-    var counts = [progress.elements: 1]
-    for (other, participant) in participants where other != worker {
-      if let its = participant.progress?.elements { counts[its, default: 0] += 1 }
+  /// All workers train the same model, so the majority reports its parameters correctly. A
+  /// committed step proves it.
+  private mutating func countLayouts(_ progress: TrainingProgress, of worker: WorkerID) {
+    if hasCommonLayout(progress) || !lastVoters.isEmpty { return }
+    let others = participants.filter { $0.key != worker }.compactMap(\.value.progress)
+    let alike = others.count { $0.elements == progress.elements && $0.layout == progress.layout }
+    guard 1 + alike > others.count(where: hasCommonLayout) else { return }
+    elements = progress.elements
+    layout = progress.layout
+  }
+
+  /// Call it when a step is committed: before the first one, the majority may still change.
+  mutating func reportOtherLayouts(_ effects: inout Effects) {
+    let different = participants.filter { $1.progress != nil && !hasCommonLayout($1.progress) }
+    for worker in different.keys.sorted() where !reportedLayouts.contains(worker) {
+      effects.note(.otherLayout(plan.training, on: worker))
     }
-    let present = elements.flatMap { counts[$0] } ?? 0
-    if counts[progress.elements, default: 0] > present { elements = progress.elements }
+    reportedLayouts = Set(different.keys)
   }
 
   private mutating func follow(_ progress: TrainingProgress, _ worker: WorkerID) {
     guard var participant = participants[worker] else { return }
-    countElements(progress, of: worker)
+    countLayouts(progress, of: worker)
     // Status messages may arrive out of order, so an older state is ignored. After a timeout it is
     // accepted: the worker may have lost its state in a failure whose message did not arrive.
     if let old = participant.progress, order(of: progress) < order(of: old) {

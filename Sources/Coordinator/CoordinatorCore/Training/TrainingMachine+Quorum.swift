@@ -10,7 +10,7 @@ extension TrainingMachine {
       var quorum = Quorum()
       let disconnected = disconnected(
         among: participants.keys.sorted().filter { worker in
-          isIn(worker) && participants[worker]?.progress?.elements == elements
+          isIn(worker) && hasCommonLayout(participants[worker]?.progress)
         })
       for worker in participants.keys.sorted() where !disconnected.contains(worker) {
         guard let participant = participants[worker], isIn(worker) else { continue }
@@ -21,7 +21,7 @@ extension TrainingMachine {
           }
           continue
         }
-        guard progress.elements == elements else { continue }
+        guard hasCommonLayout(progress) else { continue }
         quorum.members.append(worker)
         if hasWeights(participant) { quorum.whole.append(worker) }
       }
@@ -103,6 +103,7 @@ extension TrainingMachine {
     activeAttempt = nil
     timeouts = 0
     disagreements = 0
+    nonFiniteAttempts = 0
     check = nil
     unconfirmed = unconfirmed.filter { $0.value < plan.baseStep }
     gatherUntil = now + timing.gatherPatience

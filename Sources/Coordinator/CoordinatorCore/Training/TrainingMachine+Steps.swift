@@ -96,7 +96,7 @@ extension TrainingMachine {
       ? max(1, TrainingPlan.validationSamplesMax / plan.arguments.batch) : 1
     let limit = patience.limit(ranksMax: ranksMax, timeouts: timeouts) * batches
     var stepPlan = newPlan(members, ranks: owners, shards: replicas, base: base, &effects)
-    stepPlan.isComputedAnew = check != nil || disagreements > 0
+    stepPlan.isComputedAnew = check != nil || disagreements > 0 || nonFiniteAttempts > 0
     isRunning = true
     for worker in members { tell(worker, .openStep(stepPlan), at: now, &effects) }
     let keeping = Set(replicas.flatMap(\.replicas))
@@ -271,6 +271,8 @@ extension TrainingMachine {
     let step = round.plan.step
     effects.persist(.stepCommitted(plan.training, step: step, totals))
     position = step + 1
+    let skipped = round.votes.values.reduce(0) { $0 + $1.skippedAnswers }
+    if skipped > 0 { effects.note(.answersSkipped(plan.training, step: step, count: skipped)) }
     let isValidation = plan.isValidation(step: step)
     if isValidation {
       validationLosses = validationLosses.prefix(step / plan.epochSteps) + [totals.loss]
@@ -291,6 +293,7 @@ extension TrainingMachine {
     }
     remember(round)
     lastVoters = Set(round.votes.keys)
+    reportOtherLayouts(&effects)
     if !isValidation {
       excludeSlowest(round, at: now, &effects)
       patience.took(now - round.openedAt, ranksMax: round.ranksMax)
@@ -300,6 +303,7 @@ extension TrainingMachine {
     activeAttempt = nil
     timeouts = 0
     disagreements = 0
+    nonFiniteAttempts = 0
     noteConfirmation(round, &effects)
     clearSuspicions()
     if movesMax < round.plan.shards.count { movesMax = max(1, movesMax * 2) }

@@ -142,12 +142,21 @@ struct TrainingMachine: Sendable {
   var lastTotals: StepTotals?
   /// Number of trained weights, as most workers report it; nil until one does.
   var elements: Int?
+  /// The `TrainingProgress.layout` that these workers report.
+  var layout: UInt64 = 0
+  /// The workers that the user has been told to have other parameters.
+  var reportedLayouts: Set<WorkerID> = []
   var patience: StepTimeoutEstimator
   /// The last attempt at the current step, if it was aborted.
   var activeAttempt: Attempt?
   /// Attempts at the current step that timed out, or in which sums differed.
   var timeouts = 0
   var disagreements = 0
+  /// Whether a gradient has the same bits whenever it is computed. If not, no step is checked, and
+  /// the state after a step depends on who has computed it. All members still have the same state.
+  var isDeterministic = true
+  /// Without determinism, the attempts at the current step whose gradient was not finite.
+  var nonFiniteAttempts = 0
   /// Which steps are computed twice; nil: none.
   let verification: Verification?
   /// The check of the current step, if it is computed twice.
@@ -358,8 +367,13 @@ struct TrainingMachine: Sendable {
       guard let progress = participants[worker]?.progress, !record(of: worker).isExcluded else {
         return false
       }
-      return progress.step == stepsTotal && progress.isWhole && progress.elements == elements
+      return progress.step == stepsTotal && progress.isWhole && hasCommonLayout(progress)
     }
+  }
+
+  /// Whether a worker trains the same parameters as the majority.
+  func hasCommonLayout(_ progress: TrainingProgress?) -> Bool {
+    progress?.elements == elements && progress?.layout ?? layout == layout
   }
 
   func record(of worker: WorkerID) -> MemberRecord { records[worker.name] ?? MemberRecord() }

@@ -78,7 +78,7 @@ struct WorkerRegistry: Sendable {
   private var isKernelSetFixed: Bool
   private let protocolVersion: Int
   /// Whether workers use an external inference engine.
-  private let hasExternalEngine: Bool
+  private let engine: WorkerEngine
   private let dependsOnKernels: Bool
   private var fenced: [String: [UInt64]] = [:]
 
@@ -86,11 +86,11 @@ struct WorkerRegistry: Sendable {
   private static let fencedIncarnationsMax = 8
 
   init(
-    revoked: Set<String>, kernelSet: String?, protocolVersion: Int, hasExternalEngine: Bool = false,
+    revoked: Set<String>, kernelSet: String?, protocolVersion: Int, engine: WorkerEngine = .native,
     dependsOnKernels: Bool = true
   ) {
     self.dependsOnKernels = dependsOnKernels
-    self.hasExternalEngine = hasExternalEngine
+    self.engine = engine
     self.revoked = revoked
     self.kernelSet = kernelSet
     isKernelSetFixed = kernelSet != nil
@@ -121,8 +121,8 @@ struct WorkerRegistry: Sendable {
     if revoked.contains(id.name) { return .refused(.revoked) }
     // An endpoint's answers do not depend on the worker's kernels.
     if hello.served.isEmpty {
-      if hello.kernelSet.hasPrefix(externalAnswers) != hasExternalEngine {
-        let ours = hasExternalEngine ? externalAnswers : "none of a server"
+      if WorkerEngine(kernelSet: hello.kernelSet) != engine {
+        let ours = engine == .native ? "the native engine" : engine.kernelSetPrefix
         return .refused(.kernelSet(ours: ours, yours: hello.kernelSet))
       }
       countKernelSet(hello)

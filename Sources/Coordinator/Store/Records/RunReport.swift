@@ -209,11 +209,26 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var models: [String: WorkCost]
   }
 
+  /// What a run with the PyTorch engine cannot promise, because GPUs do not repeat their results.
+  package struct Torch: Hashable, Codable, Sendable {
+    package var device: String
+    package var bitIdentical = false
+    package var verified = false
+
+    package init(device: String) { self.device = device }
+
+    package var summary: String {
+      "PyTorch on \(device) (experimental); the results are neither bit-identical nor verified"
+    }
+  }
+
   /// Incremented when a key is removed or changes its meaning.
   package var formatVersion: Int? = 1
   package var run: String
   package var configSha256: String?
   package var kernelSet: String?
+  /// Nil unless the run has used the PyTorch engine.
+  package var torch: Torch?
   package var version: String?
   package var finished: Bool?
   /// For a task whose student has been evaluated.
@@ -260,7 +275,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
-    case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
+    case run, configSha256, kernelSet, torch, version, finished, pretraining, firstEvaluations
     case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions,
       verdict, instructionVerdict, judgeTrial, formatVersion
     case faultyWorkers = "wrongWorkers"

@@ -75,8 +75,8 @@ private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelCon
   }
   throw config.failure(
     "model_type", .unsupported(found: "\"\(type)\""), expected: supported,
-    remedy: "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
-      + "run and fine-tune it; see docs/endpoints.md")
+    remedy: "the PyTorch engine has more families: pass --device cuda or --device torch-cpu, and "
+      + "see docs/gpu.md. Any model can be the teacher through an `endpoint:`")
 }
 
 /// The sizes that a model may have, in config.json and in GGUF. Within them, no count of its

@@ -123,6 +123,21 @@ public struct TokenTree: Sendable {
     return positive.map { $0 / sum }
   }
 
+  /// The probability of each reply, for an engine that has scored all tokens of all replies.
+  ///
+  /// - Parameter logprobs: for each reply, the logprob of each of its tokens, among all tokens.
+  public func probabilities(fromTokenLogprobs logprobs: [[Double]], temperature: Double) -> [Double]
+  {
+    var known: [[Int32]: Double] = [:]
+    for (reply, values) in zip(replies, logprobs) {
+      for (place, value) in zip(reply.indices, values) { known[Array(reply[...place])] = value }
+    }
+    let atBranches = branches.map { branch in
+      branch.next.map { known[branch.prefix + [$0]] ?? -.infinity }
+    }
+    return probabilities(atBranches, temperature: temperature)
+  }
+
   /// The probabilities of each next token and of the end at this temperature.
   private func weights(
     _ values: [Double], mayEnd: Bool, _ temperature: Double

@@ -1,6 +1,14 @@
 import ComdFormats
-import ComdKernels
+public import ComdKernels
 import ComdModelTypes
+
+/// Makes an (out, inputs) matrix uniform in ±1/√inputs. Each has its own random numbers:
+/// SplitMix64, seeded with the seed and FNV-1a of the tensor's name, like every random tensor here.
+public func drawUniform(_ values: FloatBuffer, inputs: Int, name: String, seed: UInt64) {
+  var stream = SeededRandom(seed: seed ^ fnv1a(name.utf8))
+  let bound = 1 / Double(inputs).squareRoot()
+  for index in 0..<values.count { values[index] = Float(bound * (2 * stream.unit() - 1)) }
+}
 
 extension Model {
   /// Initializes new LoRA adapters.
@@ -13,13 +21,9 @@ extension Model {
     }
   }
 
-  /// Makes a matrix uniform in ±1/√in. Each has its own random numbers: SplitMix64, seeded with the
-  /// seed and FNV-1a of the tensor's name, like every random tensor here.
   func drawUniform(_ parameter: ParameterLayout.Parameter, seed: UInt64) {
-    let values = parameters[parameter.range]
-    var stream = SeededRandom(seed: seed ^ fnv1a(parameter.name.utf8))
-    let bound = 1 / Double(parameter.shape[1]).squareRoot()
-    for index in 0..<values.count { values[index] = Float(bound * (2 * stream.unit() - 1)) }
+    ComdTransformer.drawUniform(
+      parameters[parameter.range], inputs: parameter.shape[1], name: parameter.name, seed: seed)
   }
 
   /// How much of the adapters' update is left when the merged weights are rounded to bf16: the

@@ -161,10 +161,14 @@ struct  Comd__ReplyForm
    * If it is not 0, the reply is this many pooled features of the image, and no text.
    */
   uint32_t features;
+  /*
+   * The reply is the report of the PyTorch engine's self-test.
+   */
+  protobuf_c_boolean self_test;
 };
 #define COMD__REPLY_FORM__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__reply_form__descriptor) \
-    , {0,NULL}, 0,NULL, 0, 0, {0,NULL}, 0 }
+    , {0,NULL}, 0,NULL, 0, 0, {0,NULL}, 0, 0 }
 
 
 struct  Comd__GenerationRequest
@@ -422,10 +426,14 @@ struct  Comd__TrainingStatus__Following
    * absent: none
    */
   Comd__TrainingStatus__Summed *summed;
+  /*
+   * a hash of the parameters' names, shapes and initial values
+   */
+  uint64_t layout;
 };
 #define COMD__TRAINING_STATUS__FOLLOWING__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_status__following__descriptor) \
-    , 0, 0, 0, 0, 0, {0,NULL}, NULL }
+    , 0, 0, 0, 0, 0, {0,NULL}, NULL, 0 }
 
 
 struct  Comd__TrainingStatus__Preparing

@@ -227,10 +227,11 @@ struct  Comd__StepVote
    * absent: not known
    */
   Comd__WorkCost *cost;
+  uint64_t skipped_answers;
 };
 #define COMD__STEP_VOTE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__step_vote__descriptor) \
-    , 0, 0, 0, 0, 0, 0,NULL, 0, 0,NULL, 0, NULL }
+    , 0, 0, 0, 0, 0, 0,NULL, 0, 0,NULL, 0, NULL, 0 }
 
 
 struct  Comd__ShardSaved

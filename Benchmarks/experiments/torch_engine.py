@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Measures the PyTorch engine on the CPU. Run it in a Python that has `comd[torch]`.
+
+    torch_engine.py overhead DATA/steel_defects   what comd adds to a step, on one and four workers
+    torch_engine.py speed DATA/steel_defects      beside a plain PEFT loop, on the same batches
+    torch_engine.py accuracy DATA/steel_defects   beside the native engine, on the test images
+
+The task needs choices, and its labels are the teacher's answers. The student is SmolVLM-256M with
+one tile. For `overhead`, a stand-in with 40 million trained parameters takes its place, which only
+sleeps. Each result is appended to torch_engine.jsonl.
+"""
+
+import argparse
+import collections
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import random
+import shlex
+import statistics
+import sys
+import tempfile
+import time
+
+import stored_teacher
+import torch_children
+from common import HERE, TOP, machine, read_lines
+
+sys.path.append(str(TOP / "scripts"))
+import launcher
+
+STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
+TIMEOUT = 7200
+# Of `accuracy`, which also validates on `VALIDATION_IMAGES`.
+TRAINING_IMAGES = 400
+VALIDATION_IMAGES = 30
+
+
+def write_config(run, task, url, device, validation_size, **finetune):
+    control, bulk = (f"tcp://127.0.0.1:{port}" for port in launcher.free_ports(2))
+    config = {
+        "device": device,
+        "coordinator": {"control": control, "bulk": bulk, "dashboard": "none"},
+        "models": {
+            "teacher": {"endpoint": url, "model": "labels", "resolution": "original"},
+            "student": {"path": STUDENT, "resolution": 512},
+        },
+        "data": {"images": str(task / "train"), "validation_size": validation_size},
+        "method": {"max_teacher_requests": TRAINING_IMAGES + validation_size},
+        "task": json.loads((task / "task.json").read_text()) | {"group_by": "none"},
+        "finetune": {"num_train_epochs": 1, "batch_size": 8} | finetune,
+    }
+    run.config.write_text(json.dumps(config))
+
+
+def step_seconds(path):
+    """The time from the start of each step to that of the next, without the first step."""
+    starts = [line["start"] for line in read_lines(path)]
+    return [later - earlier for earlier, later in itertools.pairwise(starts[1:])]
+
+
+def time_steps(run, child, workers, threads, steps):
+    """Runs a cluster until each worker has started this many steps. Returns one worker's times."""
+    interpreter = run.folder / "python"
+    command = shlex.join([sys.executable, torch_children.__file__, child, str(run.folder)])
+    interpreter.write_text(f"#!/bin/sh\nexec {command}\n")
+    interpreter.chmod(0o700)
+    run.init(workers)
+    run.start_coordinator()
+    for name in (f"w{number + 1}" for number in range(workers)):
+        command = [run.comd, "worker", "--access", run.access(name), "--dir", run.folder / name]
+        options = ["--threads", threads, "--device", "torch-cpu"]
+        run.start(name, *command, *options, env=os.environ | {"COMD_PYTHON": str(interpreter)})
+
+    def files():
+        return list(run.folder.glob(f"{child}-*.jsonl"))
+
+    def has_all_steps():
+        counts = [file.read_bytes().count(b"\n") for file in files()]
+        return len(counts) == workers and min(counts) >= steps
+
+    run.wait_until(f"{steps} steps", has_all_steps, TIMEOUT, interval=0.5)
+    for name in list(run.processes):
+        run.kill(name)
+    return step_seconds(min(files(), key=lambda file: file.stat().st_size))
+
+
+def spread(seconds):
+    summary = {"median": statistics.median(seconds), "min": min(seconds), "max": max(seconds)}
+    return {name: round(value, 3) for name, value in summary.items()} | {"steps": len(seconds)}
+
+
+def overhead(new_run, task, url):
+    for workers in (1, 4):
+        with new_run() as run:
+            write_config(run, task, url, "torch-cpu", 1, virtual_ranks=workers)
+            threads = max(1, os.cpu_count() // workers)
+            seconds = time_steps(run, "sleeping", workers, threads, steps=32)
+        added = [each - torch_children.SLEEP_SECONDS for each in seconds]
+        yield {"workers": workers, "overhead_seconds": spread(added)}
+
+
+def speed(new_run, task, url):
+    for _ in range(3):
+        with new_run() as run:
+            write_config(run, task, url, "torch-cpu", 1, virtual_ranks=1)
+            engine = time_steps(run, "recording", 1, os.cpu_count(), steps=6)
+            threads = os.environ | {"OMP_NUM_THREADS": str(os.cpu_count())}
+            launcher.call(sys.executable, torch_children.__file__, "plain", run.folder, env=threads)
+            plain = step_seconds(next(run.folder.glob("plain-*.jsonl")))
+        ratio = round(sum(plain) / sum(engine), 3)
+        yield {"engine_seconds": spread(engine), "plain_seconds": spread(plain), "ratio": ratio}
+
+
+def with_interval(values):
+    """The mean in percent, and the ends of its 95 % interval from resampling."""
+    generator = random.Random(0)
+    means = [statistics.fmean(generator.choices(values, k=len(values))) for _ in range(4000)]
+    lower, *_, upper = statistics.quantiles(means, n=40)
+    return [round(100 * value, 1) for value in (statistics.fmean(values), lower, upper)]
+
+
+def accuracy(new_run, task, url):
+    labels = {pathlib.Path(x["image"]).name: x["answer"] for x in read_lines(task / "test.jsonl")}
+    majority = max(collections.Counter(labels.values()).values()) / len(labels)
+    grades = {}
+    for device in ("cpu", "torch-cpu"):
+        with new_run() as run:
+            write_config(run, task, url, device, VALIDATION_IMAGES, min_steps=0)
+            start = time.monotonic()
+            run.start_local(1, env=os.environ | {"COMD_PYTHON": sys.executable})
+            report = run.finish(TIMEOUT)
+            minutes = round((time.monotonic() - start) / 60, 1)
+            out = run.folder / "answers.jsonl"
+            command = [run.comd, "predict", run.dir / "student", task / "test", "--out", out]
+            launcher.call(
+                *command, "--device", device, env=os.environ | {"COMD_PYTHON": sys.executable}
+            )
+            answers = {line["image"]: line["answer"] for line in read_lines(out)}
+        grades[device] = [answers[name] == label for name, label in labels.items()]
+        gains = [own - native for own, native in zip(grades[device], grades["cpu"], strict=True)]
+        yield {
+            "device": device,
+            "accuracy": with_interval(grades[device]),
+            "gain_over_native": with_interval(gains),
+            "majority": round(100 * majority, 1),
+            "test_images": len(labels),
+            "tuning": report["iterations"][0]["tuning"],
+            "run_minutes": minutes,
+        }
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    measurements = {each.__name__: each for each in (overhead, speed, accuracy)}
+    parser.add_argument("measurement", choices=measurements)
+    parser.add_argument("task", type=pathlib.Path)
+    parser.add_argument("--comd", default=TOP / ".build/release/comd")
+    parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
+    arguments = parser.parse_args()
+    task = arguments.task.resolve()
+    rows = read_lines(task / "train.jsonl")
+    answers = {(task / row["image"]).read_bytes(): row["answer"] for row in rows}
+
+    with contextlib.ExitStack() as stack:
+        work = arguments.work or stack.enter_context(tempfile.TemporaryDirectory())
+        url = stack.enter_context(stored_teacher.serving(answers, otherwise=rows[0]["answer"]))
+
+        def new_run():
+            return launcher.Run(arguments.comd, tempfile.mkdtemp(dir=work))
+
+        for result in measurements[arguments.measurement](new_run, task, url):
+            line = {"measurement": arguments.measurement, "task": task.name} | result
+            print(json.dumps(line), flush=True)
+            with (HERE / "torch_engine.jsonl").open("a") as results:
+                print(json.dumps(line | {"machine": machine.description()}), file=results)
+
+
+if __name__ == "__main__":
+    main()

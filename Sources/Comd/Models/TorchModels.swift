@@ -1,0 +1,97 @@
+import ComdBlobStore
+package import ComdDomain
+import ComdFormats
+import ComdInference
+import ComdJSON
+import ComdKernels
+import ComdRecipes
+import ComdSettings
+package import ComdTorch
+import ComdTransformer
+import Foundation
+
+// What the commands need to run a model in the PyTorch engine, in place of the native one.
+
+extension Device {
+  /// Whether the PyTorch engine runs this model. Only the native engine has classifiers.
+  package func usesTorch(forModelAt path: String) -> Bool {
+    usesTorch && (try? ModelConfig(folder: path))?.classifier == nil
+  }
+
+  /// The device of each of a machine's workers. Each GPU has at most one.
+  ///
+  /// - Throws: `invalidInput` if several workers would share a GPU.
+  func assigned(toWorkers count: Int) throws -> [Device] {
+    switch self {
+    case .cuda(index: nil): return (0..<count).map { .cuda(index: $0) }
+    case .cuda where count > 1:
+      throw ComdError.invalidInput(
+        "\(self) takes one worker: omit --workers, or pass --device cuda")
+    case .cpu, .torchCPU, .cuda: return Array(repeating: self, count: count)
+    }
+  }
+}
+
+extension InferenceOptions {
+  /// Starts the PyTorch engine on `device`, and loads a model. It blocks.
+  package func torchBackend(_ path: String, _ precision: Precision, _ reporter: Reporter) throws
+    -> TorchBackend
+  {
+    try requireValid()
+    reporter.info(TorchEngine.experimentalNotice)
+    let engine = try TorchEngine(
+      on: device, threads: threads, variables: pythonEnvironment(), onNotice: reporter.warning)
+    do {
+      let backend = TorchBackend(try TorchModel(folder: path, precision: precision), on: engine)
+      try backend.load()
+      return backend
+    } catch {
+      engine.close()
+      throw naming(model: path, in: error)
+    }
+  }
+}
+
+/// Loads a vision-language model in the engine of a device. It blocks.
+func loadBackend(
+  _ path: String, _ precision: Precision, on compute: Compute, _ device: Device,
+  _ reporter: Reporter
+) throws -> any Backend {
+  guard device.usesTorch else { return try LocalBackend(loading: path, precision, on: compute) }
+  return try InferenceOptions(threads: compute.threads, device: device)
+    .torchBackend(path, precision, reporter)
+}
+
+/// Adds a model's name to an error that is about it.
+func naming(model: String, in error: any Error) -> any Error {
+  guard let error = error as? TorchError, error.kind == .model else { return error }
+  return ComdError.invalidInput("\(model) cannot be used: \(error)")
+}
+
+/// The files of a model that workers need, and that make up its identity.
+func modelFiles(at path: String, on device: Device) throws -> [String] {
+  try device.usesTorch(forModelAt: path) ? externalFiles(path) : ModelFiles(path).paths
+}
+
+/// The `model_type` of a model of any family.
+func declaredModelType(ofModelAt path: String) -> String? {
+  guard let bytes = FileManager.default.contents(atPath: path + "/config.json"),
+    case .string(let type)? = (try? JSONParser.parse(Array(bytes), .strict))?["model_type"]
+  else { return nil }
+  return type
+}
+
+/// Copies `processor_config.json` without the settings of the image processor, which would take
+/// precedence over `preprocessor_config.json`. transformers needs the others.
+func copyProcessorSettings(from source: String, to folder: String) throws {
+  let name = "/processor_config.json"
+  guard let bytes = FileManager.default.contents(atPath: source + name),
+    case .object(let members) = try JSONParser.parse(Array(bytes), .strict)
+  else { return }
+  let kept = JSONValue.object(members.filter { $0.name != "image_processor" })
+  let text = Data(kept.encoded(indented: true))
+  // Its date is a part of the model's identity.
+  if FileManager.default.contents(atPath: folder + name) != text {
+    try write(text, toFile: folder + name)
+  }
+}

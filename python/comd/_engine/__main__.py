@@ -1,0 +1,3 @@
+from comd._engine.server import main
+
+main()
