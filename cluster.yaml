@@ -194,12 +194,17 @@ method:
 # (a VLMEvalKit .tsv).
 # evaluate: []
 
+# Where vision-language models run: cpu is the native engine. The experimental PyTorch engine
+# has more model families, and runs on all GPUs (cuda), on one (cuda:N) or on the CPU
+# (torch-cpu). See docs/gpu.md.
+# device: cpu
+
 engine:
-  # A command that workers run for inference instead of the built-in engine, such as "vllm serve
+  # A command that workers run for inference instead of the native engine, such as "vllm serve
   # {model} --port {port}". See docs/endpoints.md.
   # serve:
-  # A command that a worker runs for fine-tuning instead of the built-in engine, such as
-  # "torchrun train.py --model {model} --data {data} --out {out}".
+  # A command that a worker runs for fine-tuning instead of the native engine, such as "torchrun
+  # train.py --model {model} --data {data} --out {out}".
   # train:
 
 filters:
@@ -248,8 +253,9 @@ pretrain:
   # The norm at which gradients are clipped; 0 disables clipping.
   # max_grad_norm: 1.0
   # The number of data-parallel shards of each batch. It is fixed, so that results do not depend
-  # on the number of workers. Use at least the largest number of workers.
-  # virtual_ranks: 16
+  # on the number of workers. Use at least the largest number of workers. Default: 16; with
+  # device, as for fine-tuning; 16 with the preset paper.
+  # virtual_ranks:
   # The number of steps between two checkpoints.
   # save_steps: 50
   # The number of copies of each optimizer shard. With 2, training survives the loss of a
@@ -263,8 +269,8 @@ pretrain:
 finetune:
   # Whether LoRA adapters are trained instead of the language model's weights, and merged at the
   # end. A mapping with any of the next three keys means true. Default: true for a student of at
-  # least 100 million parameters, unless finetune.trainable or engine.train rules it out; false
-  # with the preset paper.
+  # least 100 million parameters, unless finetune.trainable or engine.train rules it out; true
+  # with device; false with the preset paper.
   # lora:
     # The rank of the adapters.
     # r: 16
@@ -279,8 +285,8 @@ finetune:
   # vision-and-projector.
   # trainable: projector-and-language
   # The number of samples in a step, over all workers. Default: 8 for a task; otherwise 16, but
-  # under a limit below 10000 requests 2 with lists of answers, and 4 without; 16 with the
-  # preset paper.
+  # under a limit below 10000 requests 2 with lists of answers, and 4 without; with device, at
+  # least 2 for each virtual rank; 16 with the preset paper.
   # batch_size:
   # The number of passes over the training data. Default: 1, but for instructions without lists
   # of answers, under a limit below 10000 requests: 2 for one iteration, and 3 for selection by
@@ -307,7 +313,8 @@ finetune:
   # max_grad_norm: 1.0
   # The number of data-parallel shards of each batch. It is fixed, so that results do not depend
   # on the number of workers. Use at least the largest number of workers. Default: 4 for a task;
-  # otherwise 2 under a limit below 10000 requests, or else 16; 16 with the preset paper.
+  # otherwise 2 under a limit below 10000 requests, or else 16; with device, one for each
+  # device, or 4 for `comd coordinator`; 16 with the preset paper.
   # virtual_ranks:
   # The number of steps between two checkpoints.
   # save_steps: 50

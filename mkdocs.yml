@@ -50,6 +50,7 @@ nav:
   - Operations:
       - operations.md
       - training.md
+      - GPUs: gpu.md
       - dashboard.md
       - reliability.md
       - security.md

@@ -3,7 +3,7 @@
 
 As a teacher, the server is probed for logprobs, structured outputs and token usage. Then
 `comd predict` asks it for free text, choices and a schema. With --student, it serves that task's
-student instead. Its answers are printed beside those of the built-in engine; they may differ,
+student instead. Its answers are printed beside those of the native engine; they may differ,
 because servers preprocess images differently. Logs and answers are kept in .build/servers.
 """
 
@@ -133,7 +133,7 @@ def compare(task, theirs, ours):
     print(
         f"{task}: {len(theirs)} of {len(ours)} valid, "
         f"{sum('confidence' in line for line in theirs.values())} with a confidence, "
-        f"{sum(a == b for a, b in pairs)} equal to the built-in engine's"
+        f"{sum(a == b for a, b in pairs)} equal to the native engine's"
     )
     for pair in pairs:
         print("  {!r:40} built-in: {!r}".format(*pair), flush=True)

@@ -13,6 +13,7 @@ sleeps. Each result is appended to torch_engine.jsonl.
 import argparse
 import collections
 import contextlib
+import functools
 import itertools
 import json
 import os
@@ -22,7 +23,6 @@ import shlex
 import statistics
 import sys
 import tempfile
-import time
 
 import stored_teacher
 import torch_children
@@ -33,19 +33,19 @@ import launcher
 
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 TIMEOUT = 7200
-# Of `accuracy`, which also validates on `VALIDATION_IMAGES`.
 TRAINING_IMAGES = 400
 VALIDATION_IMAGES = 30
+ARMS = ["cpu:auto", "cpu:f32", "torch-cpu:f32"]
 
 
-def write_config(run, task, url, device, validation_size, **finetune):
+def write_config(run, task, url, device, validation_size, precision="auto", **finetune):
     control, bulk = (f"tcp://127.0.0.1:{port}" for port in launcher.free_ports(2))
     config = {
         "device": device,
         "coordinator": {"control": control, "bulk": bulk, "dashboard": "none"},
         "models": {
             "teacher": {"endpoint": url, "model": "labels", "resolution": "original"},
-            "student": {"path": STUDENT, "resolution": 512},
+            "student": {"path": STUDENT, "resolution": 512, "precision": precision},
         },
         "data": {"images": str(task / "train"), "validation_size": validation_size},
         "method": {"max_teacher_requests": TRAINING_IMAGES + validation_size},
@@ -122,33 +122,29 @@ def with_interval(values):
     return [round(100 * value, 1) for value in (statistics.fmean(values), lower, upper)]
 
 
-def accuracy(new_run, task, url):
+def accuracy(new_run, task, url, arms):
     labels = {pathlib.Path(x["image"]).name: x["answer"] for x in read_lines(task / "test.jsonl")}
     majority = max(collections.Counter(labels.values()).values()) / len(labels)
-    grades = {}
-    for device in ("cpu", "torch-cpu"):
+    environment = os.environ | {"COMD_PYTHON": sys.executable}
+    for device, precision in arms:
         with new_run() as run:
-            write_config(run, task, url, device, VALIDATION_IMAGES, min_steps=0)
-            start = time.monotonic()
-            run.start_local(1, env=os.environ | {"COMD_PYTHON": sys.executable})
+            write_config(run, task, url, device, VALIDATION_IMAGES, precision, min_steps=0)
+            run.start_local(1, env=environment)
             report = run.finish(TIMEOUT)
-            minutes = round((time.monotonic() - start) / 60, 1)
             out = run.folder / "answers.jsonl"
             command = [run.comd, "predict", run.dir / "student", task / "test", "--out", out]
-            launcher.call(
-                *command, "--device", device, env=os.environ | {"COMD_PYTHON": sys.executable}
-            )
+            launcher.call(*command, "--device", device, env=environment)
             answers = {line["image"]: line["answer"] for line in read_lines(out)}
-        grades[device] = [answers[name] == label for name, label in labels.items()]
-        gains = [own - native for own, native in zip(grades[device], grades["cpu"], strict=True)]
+            card = json.loads((run.dir / "student/comd_task.json").read_text())
+        grades = [int(answers[name] == label) for name, label in labels.items()]
         yield {
             "device": device,
-            "accuracy": with_interval(grades[device]),
-            "gain_over_native": with_interval(gains),
+            "precision": card["precision"],
+            "accuracy": with_interval(grades),
             "majority": round(100 * majority, 1),
             "test_images": len(labels),
             "tuning": report["iterations"][0]["tuning"],
-            "run_minutes": minutes,
+            "correct": "".join(map(str, grades)),
         }
 
 
@@ -156,12 +152,18 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    measurements = {each.__name__: each for each in (overhead, speed, accuracy)}
-    parser.add_argument("measurement", choices=measurements)
+    parser.add_argument("measurement", choices=["overhead", "speed", "accuracy"])
     parser.add_argument("task", type=pathlib.Path)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
+    parser.add_argument("--arms", nargs="+", default=ARMS, metavar="DEVICE:PRECISION")
     arguments = parser.parse_args()
+    arms = [arm.rsplit(":", 1) for arm in arguments.arms]
+    measurements = {
+        "overhead": overhead,
+        "speed": speed,
+        "accuracy": functools.partial(accuracy, arms=arms),
+    }
     task = arguments.task.resolve()
     rows = read_lines(task / "train.jsonl")
     answers = {(task / row["image"]).read_bytes(): row["answer"] for row in rows}

@@ -15,7 +15,7 @@ extension Simulator {
       guard let id = heartbeat.training, let its = heartbeat.trainingStatus else { return }
       training = id
       trainingStatus = its
-    case .hello, .reports, .vote, .shardSaved, .exported, .unreachable, .leaving,
+    case .hello, .reports, .vote, .shardSaved, .exported, .unreachable, .warning, .leaving,
       .goodbye:
       return
     }

@@ -71,6 +71,7 @@ extension Simulator {
         (0..<hostile.random(below: 4)).map { _ in
           UnreachablePeer(worker: anyone(&hostile), reason: "tcp://nowhere: refused")
         })
+    case .warning: return .warning("\(hostile.random(below: 1000))")
     case .leaving: return .leaving
     case .goodbye: return .goodbye
     case .peer: return nil

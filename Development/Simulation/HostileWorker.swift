@@ -27,7 +27,7 @@ struct HostileWorker {
   /// The kinds of messages: each case of `WorkerMessage`, and messages between peers.
   enum Kind: CaseIterable {
     case hello, heartbeat, reports, trainingStatus, vote, shardSaved, exported, unreachable
-    case leaving, goodbye, peer
+    case warning, leaving, goodbye, peer
 
     init(_ message: WorkerMessage) {
       self =
@@ -40,6 +40,7 @@ struct HostileWorker {
         case .shardSaved: .shardSaved
         case .exported: .exported
         case .unreachable: .unreachable
+        case .warning: .warning
         case .leaving: .leaving
         case .goodbye: .goodbye
         }

@@ -132,7 +132,7 @@ public struct SimulationCounts: Hashable, Sendable {
     case .corruptsResults: faultyWorkers += 1
     case .joined, .refused, .suspected, .disconnected, .recovered, .left, .duplicateResultMismatch,
       .invalidMessage, .reachable, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .membersChanged,
-      .retryingNonFinite, .otherLayout, .answersSkipped, .phase:
+      .retryingNonFinite, .otherLayout, .answersSkipped, .engineWarning, .phase:
       break
     }
   }

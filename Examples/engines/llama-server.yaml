@@ -1,4 +1,4 @@
-# llama.cpp's server runs teacher inference, and the built-in engine fine-tunes the student. comd also
+# llama.cpp's server runs teacher inference, and the native engine fine-tunes the student. comd also
 # serves the student, because fine-tuning writes safetensors, which llama.cpp cannot load.
 # Requires `pip install xllamacpp`. To use llama.cpp itself, replace the last line with
 # exec llama-server --model {model} --port {port}

@@ -1,7 +1,7 @@
 public import ComdDomain
 import Foundation
 
-/// External commands that a worker runs for inference and training instead of the built-in engine.
+/// External commands that a worker runs for inference and training instead of the native engine.
 public struct EngineSettings: Hashable, Sendable {
   /// Starts an OpenAI-compatible server for the model `{model}` on the port `{port}`.
   public var serve: String?

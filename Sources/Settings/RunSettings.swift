@@ -26,7 +26,7 @@ public struct RunSettings: Hashable, Sendable {
   public var budget: Double?
   /// Where the workers run vision-language models.
   public var device = Device.cpu
-  /// External commands for inference and training; nil uses the built-in engine.
+  /// External commands for inference and training; nil uses the native engine.
   public var engine: EngineSettings?
   public var data: DataSettings
   /// If set, the pool is one instruction for each image, and `data.instructions` is empty.

@@ -60,7 +60,7 @@ private struct PlayedCoordinator {
       case .reports(let reports) where incoming.connection == present:
         return (reports, incoming.connection)
       case .reports, .heartbeat, .trainingStatus, .vote, .shardSaved, .exported, .unreachable,
-        .leaving, .goodbye:
+        .warning, .leaving, .goodbye:
         continue
       }
     }

@@ -39,11 +39,12 @@ struct DeviceSettingsTests {
       ("engine: { serve: 'serve {port}' }", "", "device"),
       ("", "precision: w8a8", "models.student.precision"),
       ("", "chat_template: chatml", "models.student.chat_template"),
+      ("", "resolution: 4096", "models.student.resolution"),
       ("", "resolution: '512:padded'", "models.student.resolution"),
     ])
   func refusals(keys: String, student: String, refused: String) {
     let error = #expect(throws: SettingsError.self) { try resolve(keys, student: student) }
-    #expect(error?.problems.map(\.key) == [refused])
+    #expect(error?.problems.allSatisfy { $0.key == refused } == true)
     #expect(error?.description.contains("the PyTorch engine") == true)
   }
 

@@ -120,6 +120,9 @@ class StudentSettings(TypedDict, total=False):
             plastic bottle'. For a schema, a class is 'field: value'. The teacher does not see the
             text. Key: `task.descriptions`.
         seed: The seed of the split, of training and of sampling. Key: `method.seed`.
+        device: Where vision-language models run: cpu is the native engine. The experimental PyTorch
+            engine has more model families, and runs on all GPUs (cuda), on one (cuda:N) or on the
+            CPU (torch-cpu). See docs/gpu.md. Key: `device`.
         learning_rate: The peak learning rate. Key: `finetune.learning_rate`.
     """
 
@@ -128,6 +131,7 @@ class StudentSettings(TypedDict, total=False):
     group_by: Literal["auto", "folder", "none"] | None
     describe: Mapping[str, Any] | None
     seed: int | None
+    device: str | None
     learning_rate: float | None
 
 

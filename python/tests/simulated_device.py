@@ -19,6 +19,8 @@ _setup_privateuseone_for_python_backend("simulated")
 torch.autograd.set_multithreading_enabled(False)
 # Gradient checkpointing asks for it, even without autocast.
 torch.simulated.get_amp_supported_dtype = lambda: [torch.bfloat16]
+# Otherwise PEFT would take it for the default device, also in other tests.
+torch.simulated.is_available = lambda: False
 DEVICE = torch.device("simulated", 0)
 aten = torch.ops.aten
 INDEXING = (aten.index, aten.index_put, aten.index_put_, aten._index_put_impl_)

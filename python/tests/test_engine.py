@@ -3,6 +3,7 @@
 import base64
 import functools
 import importlib.util
+import io
 import json
 import math
 import pathlib
@@ -13,17 +14,18 @@ import unittest
 from unittest import mock
 
 from comd._engine import devices, errors
-from comd._engine.server import PROTOCOL_VERSION, Server
+from comd._engine.server import PROTOCOL_VERSION, Server, decode
 from launcher import TOP
 from support import needs
 
 if importlib.util.find_spec("peft"):
     import safetensors.torch
     import torch
+    from PIL import Image
 
     import simulated_device
     import tiny_models
-    from comd._engine import models, prompts
+    from comd._engine import models, prompts, training
 
 FIXTURES = TOP / "Tests/Fixtures/Transformer"
 NATIVE_FAMILIES = ["smolvlm", "qwen3-vl", "gemma3-vision", "internvl", "llava-chat"]
@@ -123,28 +125,23 @@ class DeviceTests:
     def test_gradient_checkpointing_is_the_last_resort_and_keeps_the_gradient(self):
         load_for_training(self.server, "qwen3-vl")
         _, expected = gradient(self.server)
-        self.limit_memory(rows=0)
-        with (
-            self.assertLogs(errors.notices),
-            self.assertRaisesRegex(
-                errors.InsufficientMemoryError, "a single sequence does not fit"
-            ),
-        ):
-            gradient(self.server)
-        self.limit.remove()
+        self.limit_memory(rows=0, rows_with_checkpointing=len(EXAMPLES))
         layer = self.server.batcher.model.network.get_decoder().layers[0].mlp
         passes = []
-        layer.register_forward_pre_hook(lambda *_: passes.append(None))
-        self.assertLess(relative_error(gradient(self.server)[1], expected), 1e-5)
-        self.assertEqual(len(passes), 2 * len(EXAMPLES))
+        layer.register_forward_pre_hook(lambda _, arguments: passes.append(len(arguments[0])))
+        with self.assertLogs(errors.notices):
+            self.assertLess(relative_error(gradient(self.server)[1], expected), 1e-5)
+        # The backward pass repeats the forward pass of the whole batch.
+        self.assertEqual(passes, [4, 2, 1, 4, 4])
 
-    def limit_memory(self, rows):
+    def limit_memory(self, rows, rows_with_checkpointing=0):
+        model = self.server.batcher.model
+
         def allocate(_, arguments):
-            if len(arguments[0]) > rows:
+            if len(arguments[0]) > (rows_with_checkpointing if model.uses_checkpointing else rows):
                 raise torch.OutOfMemoryError("CUDA out of memory")
 
-        mlp = self.server.batcher.model.network.get_decoder().layers[-1].mlp
-        self.limit = mlp.register_forward_pre_hook(allocate)
+        model.network.get_decoder().layers[-1].mlp.register_forward_pre_hook(allocate)
 
     def test_an_overlong_example_is_skipped_and_named(self):
         load_for_training(self.server, "lfm2_vl")
@@ -258,6 +255,45 @@ class ModelTests(unittest.TestCase):
         self.change_config(model_type="own")
         self.assert_refused("comd never runs remote code")
         self.assertFalse((self.folder / "ran").exists())
+
+    def test_settings_that_load_other_files_are_refused(self):
+        self.change_config(text_config={"attn_implementation": "somebody/kernel"})
+        self.assert_refused("attn_implementation in config.json refers to files from elsewhere")
+        self.change_config(text_config={})
+        other_model = {"audio_tokenizer_name_or_path": "/elsewhere"}
+        (self.folder / "audio_tokenizer_config.json").write_text(json.dumps(other_model))
+        self.assert_refused("audio_tokenizer_name_or_path in audio_tokenizer_config.json refers")
+
+    def test_an_adapter_with_tensors_of_other_names_is_refused(self):
+        load_for_training(self.server, "qwen2_5_vl")
+        self.server.save(self.folder)
+        path = self.folder / models.ADAPTER_WEIGHTS
+        tensors = safetensors.torch.load_file(path)
+        renamed = {name.replace("q_proj", "query"): value for name, value in tensors.items()}
+        safetensors.torch.save_file(renamed, path)
+        self.assert_refused("missing adapter keys")
+
+    def test_a_large_photograph_is_reduced(self):
+        def size_after_decoding(size, file_format):
+            file = io.BytesIO()
+            Image.new("RGB", size).save(file, file_format)
+            return decode({"image": base64.b64encode(file.getvalue())})["image"].size
+
+        self.assertEqual(size_after_decoding((2048, 40), "JPEG"), (2048, 40))
+        with self.assertLogs(errors.notices):
+            self.assertEqual(size_after_decoding((4032, 80), "JPEG"), (2016, 40))
+            self.assertEqual(size_after_decoding((80, 4096), "PNG"), (40, 2048))
+
+    def test_a_model_that_fits_only_with_checkpointing_passes_the_self_test(self):
+        summed_loss = training.summed_loss
+
+        def limited(batcher, *arguments):
+            if torch.is_grad_enabled() and not batcher.model.uses_checkpointing:
+                raise RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED")
+            return summed_loss(batcher, *arguments)
+
+        with mock.patch.object(training, "summed_loss", limited), self.assertLogs(errors.notices):
+            self.server.self_test(self.folder, "f32")
 
     def test_a_missing_tensor_is_not_filled_with_random_numbers(self):
         weights = safetensors.torch.load_file(self.folder / "model.safetensors")

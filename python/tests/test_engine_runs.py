@@ -58,7 +58,7 @@ class RunTestCase(unittest.TestCase):
         self.files, self.teacher = shared()
         self.images = self.files / "new-photos"
 
-    def new_run(self, student=SMOLVLM, **sections):
+    def new_run(self, student=SMOLVLM, resolution="auto", **sections):
         """A task of 30 steps."""
         folder = self.enterContext(tempfile.TemporaryDirectory())
         run = launcher.Run(shutil.which("comd"), folder)
@@ -69,7 +69,7 @@ class RunTestCase(unittest.TestCase):
             "coordinator": {"control": control, "bulk": bulk, "dashboard": "none"},
             "models": {
                 "teacher": {"endpoint": self.teacher, "model": "teacher"},
-                "student": {"path": str(student)},
+                "student": {"path": str(student), "resolution": resolution},
             },
             "data": {"images": str(self.images), "validation_size": 10},
             "task": {"prompt": PROMPT, "choices": CHOICES},
@@ -114,10 +114,16 @@ class RunTestCase(unittest.TestCase):
 
 class FamilyTests(RunTestCase):
     def test_other_families_are_trained_resumed_and_loaded_by_peft(self):
-        prompt = {"prompt": PROMPT}
+        # A limited student gets an image processor that comd has written.
+        resolutions = dict.fromkeys(tiny_models.FAMILIES, "auto") | {"qwen2_5_vl": 24}
         runs = {
-            family: self.new_run(self.files / family, task=prompt, max_new_tokens={"answer": 8})
-            for family in tiny_models.FAMILIES
+            family: self.new_run(
+                self.files / family,
+                resolution,
+                task={"prompt": PROMPT},
+                max_new_tokens={"answer": 8},
+            )
+            for family, resolution in resolutions.items()
         }
         for run in runs.values():
             pause_after(run.folder, 20)
@@ -271,10 +277,11 @@ class FaultTests(RunTestCase):
         run = self.new_run(self.files / "lfm2_vl", task=task, max_new_tokens={"answer": 8})
         self.start_local(run, altered_engine.HangingOnce, COMD_DEVICE_TIMEOUT="10")
         run.finish(TIMEOUT)
-        worker_log = (run.dir / "workers/w1/log.txt").read_text()
-        self.assertRegex(worker_log, "no progress in `gradient` for 10 s.* Restarting it")
-        self.assertRegex(worker_log, "an answer is skipped, because .* the context length is 512")
-        self.assertRegex(run.log(), r"step \d+ has skipped 1 answer, for the context length")
+        self.assertRegex(
+            run.log(), "w1 says: .* no progress in `gradient` for 10 s.* Restarting it"
+        )
+        self.assertRegex(run.log(), "an answer is skipped, because .* the context length is 512")
+        self.assertRegex(run.log(), r"step \d+ has skipped 1 answer, which the model cannot")
 
     def test_a_lack_of_memory_ends_the_run_with_its_remedy(self):
         run = self.new_run()

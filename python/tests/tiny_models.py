@@ -6,6 +6,7 @@ their chat template.
 usage: tiny_models.py FOLDER
 """
 
+import json
 import pathlib
 import sys
 
@@ -183,7 +184,20 @@ def save_all(folder):
         torch.manual_seed(0)
         transformers.AutoModelForImageTextToText.from_config(config).save_pretrained(folders[name])
         processor.save_pretrained(folders[name])
+    split_processor_config(folders["qwen2_5_vl"])
     return folders
+
+
+def split_processor_config(folder):
+    """Gives a model the older layout of files, which most models on the Hub have."""
+    combined = json.loads((folder / "processor_config.json").read_text())
+    (folder / "processor_config.json").unlink()
+    for part, name in [("image", "preprocessor"), ("video", "video_preprocessor")]:
+        config = combined[f"{part}_processor"] | {"processor_class": combined["processor_class"]}
+        (folder / f"{name}_config.json").write_text(json.dumps(config))
+    tokenizer = json.loads((folder / "tokenizer_config.json").read_text())
+    tokenizer.pop("processor_class", None)
+    (folder / "tokenizer_config.json").write_text(json.dumps(tokenizer))
 
 
 if __name__ == "__main__":

@@ -185,7 +185,8 @@ func mappedModel(_ path: String, _ mapping: PixelMapping) throws -> String {
 private func linkedModel(
   _ path: String, with processor: ImageProcessor, in section: String, on device: Device = .cpu
 ) throws -> String {
-  let kept = try modelFiles(at: path, on: device).filter { !$0.hasSuffix("processor_config.json") }
+  let rewritten = ["preprocessor_config.json", "processor_config.json"]
+  let kept = try modelFiles(at: path, on: device).filter { !rewritten.contains(lastPart(of: $0)) }
   let name = URL(filePath: path).lastPathComponent
   let usesTorch = device.usesTorch(forModelAt: path)
   let folder = try linkedFolder(of: kept, named: name, in: section + (usesTorch ? "-torch" : ""))

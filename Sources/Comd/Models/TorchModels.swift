@@ -75,23 +75,35 @@ func modelFiles(at path: String, on device: Device) throws -> [String] {
 
 /// The `model_type` of a model of any family.
 func declaredModelType(ofModelAt path: String) -> String? {
-  guard let bytes = FileManager.default.contents(atPath: path + "/config.json"),
-    case .string(let type)? = (try? JSONParser.parse(Array(bytes), .strict))?["model_type"]
-  else { return nil }
+  guard case .string(let type)? = (try? json(at: path + "/config.json"))?["model_type"] else {
+    return nil
+  }
   return type
 }
 
-/// Copies `processor_config.json` without the settings of the image processor, which would take
-/// precedence over `preprocessor_config.json`. transformers needs the others.
+/// Writes `processor_config.json` with what transformers needs beside a new image processor.
+///
+/// It omits the settings of the old one, which would take precedence. Many models name the class of
+/// their processor only among those.
 func copyProcessorSettings(from source: String, to folder: String) throws {
   let name = "/processor_config.json"
-  guard let bytes = FileManager.default.contents(atPath: source + name),
-    case .object(let members) = try JSONParser.parse(Array(bytes), .strict)
-  else { return }
-  let kept = JSONValue.object(members.filter { $0.name != "image_processor" })
-  let text = Data(kept.encoded(indented: true))
+  var kept: [(String, JSONValue)] = []
+  if case .object(let members)? = try json(at: source + name) {
+    kept = members.filter { $0.name != "image_processor" }.map { ($0.name, $0.value) }
+  }
+  if !kept.contains(where: { $0.0 == "processor_class" }),
+    let processorClass = try json(at: source + "/preprocessor_config.json")?["processor_class"]
+  {
+    kept.append(("processor_class", processorClass))
+  }
+  let text = Data(JSONValue.members(kept).encoded(indented: true))
   // Its date is a part of the model's identity.
   if FileManager.default.contents(atPath: folder + name) != text {
     try write(text, toFile: folder + name)
   }
+}
+
+/// Nil if there is no such file.
+private func json(at path: String) throws -> JSONValue? {
+  try FileManager.default.contents(atPath: path).map { try JSONParser.parse(Array($0), .strict) }
 }

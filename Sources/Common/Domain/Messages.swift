@@ -99,6 +99,8 @@ public enum WorkerMessage: Hashable, Sendable {
   case exported(TrainingExport)
   /// All training peers that it cannot connect to; the others are reachable.
   case unreachable(TrainingID, [UnreachablePeer])
+  /// What the user should know about its PyTorch engine, such as a smaller micro-batch.
+  case warning(String)
   /// The worker wants to leave, and asks to be drained.
   case leaving
   /// The worker leaves voluntarily and returns its jobs.

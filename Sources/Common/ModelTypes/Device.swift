@@ -11,6 +11,9 @@ public enum Device: Hashable, Sendable, LosslessStringConvertible {
   /// The spellings, for error messages.
   public static let allowed = "cpu, torch-cpu, cuda, or cuda:N for one GPU"
 
+  /// The PyTorch engine reduces an image with a longer side: `SIDE_MAX` in its `images.py`.
+  public static let torchImageSideMax = 2_048
+
   /// Parses `cpu`, `torch-cpu`, `cuda` or `cuda:N`.
   public init?(_ text: String) {
     if let device = [Self.cpu, .torchCPU, .cuda()].first(where: { $0.description == text }) {

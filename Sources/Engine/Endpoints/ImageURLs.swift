@@ -1,7 +1,7 @@
 import ComdDomain
 import ComdFormats
 
-/// Encodes images as data URLs that show a server the pixels that the built-in engine sees, within
+/// Encodes images as data URLs that show a server the pixels that the native engine sees, within
 /// the sizes that hosted servers accept. Caches the most recent ones, because several requests
 /// share an image.
 struct ImageURLs {

@@ -29,7 +29,7 @@ extension ReplyForm {
     }
   }
 
-  /// The reply as the built-in engine would write it; nil if it does not have this format.
+  /// The reply as the native engine would write it; nil if it does not have this format.
   func canonical(_ reply: String) -> String? {
     switch self {
     case .instructions: return reply

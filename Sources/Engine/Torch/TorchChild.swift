@@ -30,7 +30,7 @@ final class TorchChild: Sendable {
   /// The supervisor kills a process that has ignored SIGTERM for ten seconds.
   private static let exitTimeout = Duration.seconds(15)
   private static let remedy =
-    "Run `pip install 'comd[torch]'`, or set COMD_PYTHON to the Python of an environment that has it"
+    "Run `pip install 'comd[torch]'`, or set COMD_PYTHON to a Python that has it"
 
   private let python: String
   private let command: SupervisedCommand

@@ -89,16 +89,14 @@ public final class TorchEngine: Sendable {
     }
   }
 
-  /// Checks that a model can be trained on this device, and returns a report of several lines. It
-  /// ends with the warnings so far, such as that of a slow kernel.
+  /// Checks that a model can be trained on this device, and returns a report of several lines.
   public func selfTest(_ model: TorchModel) throws -> String {
     try withSession { session in
       session.loaded = nil
       let arguments = ["folder": model.folder, "precision": model.precision.rawValue]
       let reply: [String: String] = try session.child.call(
         "self_test", arguments, timeout: loadingTimeout)
-      let warnings = givenNotices.withLock { $0.sorted() }.map { "warning:     " + $0 }
-      return ([reply["report"] ?? ""] + warnings).joined(separator: "\n")
+      return reply["report"] ?? ""
     }
   }
 

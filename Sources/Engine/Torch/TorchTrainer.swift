@@ -48,6 +48,9 @@ public struct TorchTrainer: Sendable {
     self.model = model
     parameters = loaded.parameters
     projectorCount = parameters.prefix(while: \.isProjector).reduce(0) { $0 + $1.count }
+    if projectorCount == 0, arguments.projectorLearningRate != nil {
+      engine.notify("the projector is frozen, so its learning rate has no effect")
+    }
     weights = FloatBuffer(zeros: loaded.weights.count)
     weights.copy(from: loaded.weights)
 

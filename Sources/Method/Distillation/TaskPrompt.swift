@@ -28,7 +28,7 @@ public struct TaskPrompt: Hashable, Sendable {
     guard let template else {
       return GenerationRequest(ServedModel(model, precision), image: image, form: form)
     }
-    // The built-in engine does not sample choices: it computes their distribution.
+    // The native engine does not sample choices: it computes their distribution.
     let isScored = form.allowedCount > 0 && template != .messages
     return GenerationRequest(
       model: model, prompt: template.prompt([.user(text, images: [image])]),

@@ -604,6 +604,51 @@ void   comd__goodbye__free_unpacked
   assert(message->base.descriptor == &comd__goodbye__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   comd__worker_warning__init
+                     (Comd__WorkerWarning         *message)
+{
+  static const Comd__WorkerWarning init_value = COMD__WORKER_WARNING__INIT;
+  *message = init_value;
+}
+size_t comd__worker_warning__get_packed_size
+                     (const Comd__WorkerWarning *message)
+{
+  assert(message->base.descriptor == &comd__worker_warning__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t comd__worker_warning__pack
+                     (const Comd__WorkerWarning *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &comd__worker_warning__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t comd__worker_warning__pack_to_buffer
+                     (const Comd__WorkerWarning *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &comd__worker_warning__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Comd__WorkerWarning *
+       comd__worker_warning__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Comd__WorkerWarning *)
+     protobuf_c_message_unpack (&comd__worker_warning__descriptor,
+                                allocator, len, data);
+}
+void   comd__worker_warning__free_unpacked
+                     (Comd__WorkerWarning *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &comd__worker_warning__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   comd__worker_message__init
                      (Comd__WorkerMessage         *message)
 {
@@ -1881,7 +1926,45 @@ const ProtobufCMessageDescriptor comd__goodbye__descriptor =
   (ProtobufCMessageInit) comd__goodbye__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__worker_message__field_descriptors[10] =
+static const ProtobufCFieldDescriptor comd__worker_warning__field_descriptors[1] =
+{
+  {
+    "text",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkerWarning, text),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned comd__worker_warning__field_indices_by_name[] = {
+  0,   /* field[0] = text */
+};
+static const ProtobufCIntRange comd__worker_warning__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor comd__worker_warning__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "comd.WorkerWarning",
+  "WorkerWarning",
+  "Comd__WorkerWarning",
+  "comd",
+  sizeof(Comd__WorkerWarning),
+  1,
+  comd__worker_warning__field_descriptors,
+  comd__worker_warning__field_indices_by_name,
+  1,  comd__worker_warning__number_ranges,
+  (ProtobufCMessageInit) comd__worker_warning__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor comd__worker_message__field_descriptors[11] =
 {
   {
     "hello",
@@ -2003,6 +2086,18 @@ static const ProtobufCFieldDescriptor comd__worker_message__field_descriptors[10
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "warning",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Comd__WorkerMessage, kind_case),
+    offsetof(Comd__WorkerMessage, warning),
+    &comd__worker_warning__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__worker_message__field_indices_by_name[] = {
   6,   /* field[6] = exported */
@@ -2015,11 +2110,12 @@ static const unsigned comd__worker_message__field_indices_by_name[] = {
   3,   /* field[3] = training_status */
   8,   /* field[8] = unreachable */
   4,   /* field[4] = vote */
+  10,   /* field[10] = warning */
 };
 static const ProtobufCIntRange comd__worker_message__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 10 }
+  { 0, 11 }
 };
 const ProtobufCMessageDescriptor comd__worker_message__descriptor =
 {
@@ -2029,7 +2125,7 @@ const ProtobufCMessageDescriptor comd__worker_message__descriptor =
   "Comd__WorkerMessage",
   "comd",
   sizeof(Comd__WorkerMessage),
-  10,
+  11,
   comd__worker_message__field_descriptors,
   comd__worker_message__field_indices_by_name,
   1,  comd__worker_message__number_ranges,

@@ -28,6 +28,7 @@ extension Wire {
     let unreachable = kind(
       "unreachable", WorkerMessage.unreachable, with: training,
       inner("peers", list(required(unreachablePeer), max: WireLimits.membersMax)))
+    let warning = kind("warning", WorkerMessage.warning, with: inner("text", reason))
     let leaving = kind("leaving") { .leaving }
     let goodbye = kind("goodbye") { .goodbye }
     return {
@@ -40,6 +41,7 @@ extension Wire {
       case .shardSaved(let training, let step, let shard): shardSaved(training, step, shard)
       case .exported(let value): exported(value)
       case .unreachable(let training, let peers): unreachable(training, peers)
+      case .warning(let text): warning(text)
       case .leaving: leaving()
       case .goodbye: goodbye()
       }

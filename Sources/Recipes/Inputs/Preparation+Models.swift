@@ -104,8 +104,8 @@ extension Preparation {
   }
 }
 
-/// The files of a model for an engine other than the native one. Omits
-/// hidden files and, if there are safetensors, weights in other formats.
+/// The files of a model for an engine other than the native one. Omits hidden files and, if there
+/// are safetensors, weights in other formats.
 package func externalFiles(_ path: String) throws(FormatError) -> [String] {
   let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
   if names.isEmpty {

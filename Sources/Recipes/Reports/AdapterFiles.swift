@@ -21,6 +21,7 @@ extension RunStore {
       let config = stored.files.first(where: { $0.path == AdapterConfig.fileName }),
       case .object(let members) = try JSONParser.parse(blobs.read(config.sha256), .strict)
     else { throw ManifestError.path(AdapterConfig.fileName, reason: "is missing or invalid") }
+    try AdapterConfig.check(file: blobs.path(config.sha256))
 
     let named: [(String, JSONValue)] = [
       ("base_model_name_or_path", .string(base.name)),

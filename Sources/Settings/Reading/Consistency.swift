@@ -160,6 +160,9 @@ extension SettingsResolver {
       if model.resolution.isAdjusted {
         refuse(section + ".resolution", "\(engine) neither pads nor trims images")
       }
+      if let side = model.resolution.side, side > Device.torchImageSideMax {
+        refuse(section + ".resolution", "\(engine) takes up to \(Device.torchImageSideMax) pixels")
+      }
     }
     guard settings.classifier == nil else { return }
     if settings.finetune.adapters == nil {

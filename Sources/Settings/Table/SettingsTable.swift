@@ -160,7 +160,7 @@ public struct SettingsTable: Sendable {
     in: .optional(\.engineSettings.serve), pin: .text { "\($0.engine?.serve != nil)" },
     secret: { _ in nil },
     help: """
-      A command that workers run for inference instead of the built-in engine, such as "vllm serve \
+      A command that workers run for inference instead of the native engine, such as "vllm serve \
       {model} --port {port}". See docs/endpoints.md.
       """)
   public let trainCommand = Setting(
@@ -168,7 +168,7 @@ public struct SettingsTable: Sendable {
     in: .optional(\.engineSettings.train), pin: .text { "\($0.engine?.train != nil)" },
     secret: { _ in nil },
     help: """
-      A command that a worker runs for fine-tuning instead of the built-in engine, such as \
+      A command that a worker runs for fine-tuning instead of the native engine, such as \
       "torchrun train.py --model {model} --data {data} --out {out}".
       """)
 

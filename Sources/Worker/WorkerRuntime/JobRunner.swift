@@ -46,7 +46,7 @@ actor JobRunner {
   private let endings = Signal()
 
   /// - Parameters:
-  ///   - memoryBytes: for the built-in engine; nil: what is available when a model is loaded.
+  ///   - memoryBytes: for the native engine; nil: what is available when a model is loaded.
   ///   - folder: for the logs and the working files of the commands.
   init(
     library: ModelLibrary, blobs: BlobClient, compute: Compute,

@@ -119,6 +119,11 @@ actor ModelLibrary {
   private func includingBase(_ adapter: ModelManifest) async throws -> ModelManifest {
     guard let base = adapter.base else { return adapter }
     let own = Set(adapter.files.map(\.path))
+    // Another worker has written it.
+    let allowed = [AdapterConfig.fileName, AdapterConfig.weightsName, ModelManifest.baseFileName]
+    if let other = own.subtracting(allowed).min() {
+      throw JobFailure.modelUnusable(adapter.digest, "\(other) is not a file of an adapter")
+    }
     let inherited = try await manifest(base).files.filter { !own.contains($0.path) }
     return try ModelManifest(files: adapter.files + inherited)
   }

@@ -7,6 +7,7 @@ public import Logging
 public import ComdSettings
 import ComdTorch
 public import ComdTransport
+import ComdWireFormat
 
 /// What a worker needs to start.
 public struct WorkerOptions: Sendable {
@@ -138,16 +139,15 @@ public struct WorkerService: Sendable {
     defer { withExtendedLifetime(lock) {} }
     let spool = try Spool(path: folder + "/spool")
 
-    let torch = try torchEngine()
-    defer { torch?.close() }
-    let kernelSetPrefix = try await kernelSetPrefix(torch)
-
     try makeFolder(folder + "/models")
     let access = options.access
     let security = ClientSecurity.curve(access.keys, serverKey: access.coordinatorPublicKey)
     let control = try MessageClient(
       endpoint: access.control, security: security, limits: .control)
     let bulk = try MessageClient(endpoint: access.bulk, security: security, limits: .bulk)
+    let torch = try torchEngine(warningThrough: control)
+    defer { torch?.close() }
+    let kernelSetPrefix = try await kernelSetPrefix(torch)
     let peerKeys = try CurveKeyPair.generate()
     let members = AllowList()
     let guests = AllowList()
@@ -246,12 +246,16 @@ public struct WorkerService: Sendable {
     }
   }
 
-  private func torchEngine() throws -> TorchEngine? {
+  private func torchEngine(warningThrough control: MessageClient) throws -> TorchEngine? {
     guard options.device.usesTorch else { return nil }
     log.notice("\(TorchEngine.experimentalNotice)")
     return try TorchEngine(
       on: options.device, threads: options.threads, variables: pythonEnvironment()
-    ) { [log] in log.warning("\($0)") }
+    ) { [log] text in
+      log.warning("\(text)")
+      // If the coordinator is away, this log has the only copy.
+      try? control.send([Frame(encode(WorkerMessage.warning(text)))])
+    }
   }
 
   /// Starts the child, so that a missing package or device ends the worker before it joins a run.

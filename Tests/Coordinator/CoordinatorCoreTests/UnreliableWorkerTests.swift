@@ -131,6 +131,15 @@ struct LyingWorkerTests {
     #expect(effects.notes.filter(\.isWarning) == [.otherLayout(group.training, on: alice)])
   }
 
+  @Test("in its warnings cannot fill the log")
+  func warnings() {
+    var driver = Driver(restored: RestoredRun()) { $0.engine = .torch }
+    _ = driver.handle(.phaseBegan(.pretraining))
+    _ = driver.join(alice, kernelSet: "torch+k")
+    let notes = (0..<200).flatMap { driver.say(.warning("\($0 / 2)"), alice).notes }
+    #expect(notes == (0..<30).map { .engineWarning("\($0)", from: alice) })
+  }
+
   @Test("in its votes is excluded, even if it owns the shards; the others stay")
   func votes() throws {
     var group = Group([alice, bob, carol], samples: 100)

@@ -200,7 +200,7 @@ package struct RandomMessages: RandomValues {
       base: pick([nil, .beginning, .checkpoint(checkpoint())]))
   }
 
-  package static let workerKinds = 10
+  package static let workerKinds = 11
 
   package mutating func workerMessage(_ kind: Int) -> WorkerMessage {
     switch kind % RandomMessages.workerKinds {
@@ -226,6 +226,7 @@ package struct RandomMessages: RandomValues {
       .unreachable(
         training(), several(4) { UnreachablePeer(worker: $0.worker(), reason: $0.name()) })
     case 8: .leaving
+    case 9: .warning(name())
     default: .goodbye
     }
   }

@@ -153,9 +153,10 @@ struct TorchParityTests {
     let native = try losses(of: pair.native)
     let largest = try #require(zip(native, losses(of: pair.torch)).map { abs($0 - $1) }.max())
     print("\(family): the losses differ by up to \(largest)")
-    let early = native.prefix(3).reduce(0, +)
-    let late = native.suffix(3).reduce(0, +)
-    #expect(late < 0.95 * early)
+    // An epoch has three steps. Training has moved the loss by a hundred times the tolerance.
+    let first = native.prefix(3).reduce(0, +) / 3
+    let last = native[45..<48].reduce(0, +) / 3
+    #expect(first - last > 0.1)
     #expect(largest <= 1e-3)
   }
 

@@ -11,6 +11,7 @@ No code here depends on the family of a model.
 | `server`     | the protocol: JSON lines, and weights in shared memory          |
 | `devices`    | checks the packages and the device                              |
 | `models`     | loads a model with its adapter, and saves the adapter           |
+| `images`     | decodes images, and limits their size                           |
 | `prompts`    | applies the chat template, and builds the loss mask             |
 | `batches`    | collates sequences, encodes each image once, sizes micro-batches |
 | `training`   | the gradient of the trained parameters as one vector            |

@@ -55,7 +55,8 @@ class Batcher:
         self.chat = ChatFormat(model.processor)
         self.on_progress = on_progress
         # A CPU gains little from larger batches, and the kernel kills rather than refuses.
-        self.micro_batch_size = 16 if model.device.type == "cpu" else 64
+        self.largest_size = 16 if model.device.type == "cpu" else 64
+        self.micro_batch_size = self.largest_size
         # The containers in which the vision encoder has returned its features.
         self.output_type: Any = None
         self.has_feature_lists = False
@@ -101,6 +102,7 @@ class Batcher:
             notices.warning(f"out of memory: the micro-batch size is now {self.micro_batch_size}")
         elif self.model.trained and not self.model.uses_checkpointing:
             self.model.enable_checkpointing()
+            self.micro_batch_size = self.largest_size
             notices.warning("out of memory: gradient checkpointing is now on")
         else:
             raise InsufficientMemoryError(

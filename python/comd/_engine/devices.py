@@ -33,7 +33,7 @@ def package_versions() -> dict[str, str]:
     if missing:
         raise SetupError(
             f"{sys.executable} lacks {', '.join(missing)}. Run `pip install 'comd[torch]'`, or set "
-            "COMD_PYTHON to the Python of an environment that has it"
+            "COMD_PYTHON to a Python that has it"
         )
     return versions
 
@@ -83,9 +83,10 @@ def supports_bf16(device: Any) -> bool:
 def is_out_of_memory(error: BaseException) -> bool:
     import torch
 
-    # The CPU's allocator raises a plain RuntimeError.
+    # The CPU's allocator, CUDA's runtime, cuBLAS and cuDNN have no exception of their own for it.
+    pattern = "can't allocate memory|CUDA error: out of memory|_STATUS_[A-Z_]*ALLOC(ATION)?_FAILED"
     is_typed = isinstance(error, torch.OutOfMemoryError | MemoryError)
-    return is_typed or "can't allocate memory" in str(error)
+    return is_typed or re.search(pattern, str(error)) is not None
 
 
 def release_memory(device: Any) -> None:

@@ -10,8 +10,11 @@ import torch
 import transformers
 
 from comd._engine.batches import Batcher, Images, Sequence, common_length
-from comd._engine.errors import SequenceError, UnsupportedModelError
+from comd._engine.errors import SequenceError, UnsupportedModelError, notices
 from comd._engine.prompts import Message
+
+# A request that needs more rows for its choices gets a warning.
+QUIET_ROWS_MAX = 20
 
 
 class GenerationRequest(NamedTuple):
@@ -180,7 +183,10 @@ def score(
             results[index] = SequenceError("a choice has no tokens")
             continue
         choices[index] = tokens if request.scores_all_tokens else distinguishing_prefixes(tokens)
-        rows += [(index, Sequence(prompt, path)) for path in longest_paths(choices[index])]
+        paths = longest_paths(choices[index])
+        if len(paths) > QUIET_ROWS_MAX:
+            notices.warning("scoring this many choices is slow, because most repeat the prompt")
+        rows += [(index, Sequence(prompt, path)) for path in paths]
 
     def compute(batch: SequenceOf[tuple[int, Sequence]]) -> dict[tuple[int, ...], float]:
         """The logprobs of the last token of each prefix of a choice, by request and prefix."""

@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import tempfile
+import warnings
 from collections.abc import Iterator
 from inspect import signature
 from pathlib import Path
@@ -121,8 +122,23 @@ def base_model_files(folder: Path) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="comd-model-") as links:
         for file in folder.iterdir():
             if file.suffix in DATA_SUFFIXES and file.name not in (ADAPTER_CONFIG, ADAPTER_WEIGHTS):
+                refuse_references(file)
                 Path(links, file.name).symlink_to(file.absolute())
         yield Path(links)
+
+
+def refuse_references(file: Path) -> None:
+    """Some settings make transformers load a model or a kernel from elsewhere, unchecked."""
+
+    def check(members: dict[str, Any]) -> dict[str, Any]:
+        for key, value in members.items():
+            names_kernel = "_implementation" in key and "/" in str(value)
+            if names_kernel or key.startswith("audio_tokenizer"):
+                raise UnsupportedModelError(f"{key} in {file.name} refers to files from elsewhere")
+        return members
+
+    if file.name.endswith("config.json"):
+        json.loads(file.read_text(), object_hook=check)
 
 
 @contextlib.contextmanager
@@ -214,12 +230,16 @@ def add_adapter(network: Any, folder: Path, training: TrainingOptions | None) ->
     if (folder / ADAPTER_CONFIG).exists():
         if not (folder / ADAPTER_WEIGHTS).exists():
             raise UnsupportedModelError(f"it has no {ADAPTER_WEIGHTS}, and comd loads no pickles")
-        peft_model = peft.PeftModel.from_pretrained(
-            network, str(folder), is_trainable=training is not None, torch_device="cpu"
-        )
-        rank = peft_model.active_peft_config.r
-        if training and training.rank != rank:
-            notices.warning(f"the student's adapter is trained further, and keeps its rank {rank}")
+        with warnings.catch_warnings():
+            # PEFT would continue without the tensors that it does not find.
+            warnings.filterwarnings("error", ".*missing adapter keys")
+            peft_model = peft.PeftModel.from_pretrained(
+                network, str(folder), is_trainable=training is not None, torch_device="cpu"
+            )
+        if training and differs(peft_model, training):
+            notices.warning(
+                "the student's adapter is trained further, so finetune.lora is not used"
+            )
         return peft_model
     if training is None:
         return None
@@ -237,6 +257,14 @@ def add_adapter(network: Any, folder: Path, training: TrainingOptions | None) ->
         if ".lora_" in name:
             torch.nn.init.zeros_(parameter)
     return peft_model
+
+
+def differs(peft_model: Any, training: TrainingOptions) -> bool:
+    """Whether an existing adapter has other settings than a new one would get."""
+    config = peft_model.active_peft_config
+    targets = {name.rpartition(".")[2] for name in peft_model.base_model.targeted_module_names}
+    has_targets = training.target_modules is None or targets == set(training.target_modules)
+    return not has_targets or config.r != training.rank or config.lora_alpha != training.alpha
 
 
 def decoder_layers(network: Any, wanted: list[str] | None) -> list[str]:

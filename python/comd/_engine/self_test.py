@@ -7,6 +7,7 @@ model on its own device, with a few synthetic examples.
 import importlib.metadata
 import time
 from collections.abc import Callable
+from collections.abc import Sequence as SequenceOf
 from pathlib import Path
 from typing import Any
 
@@ -137,8 +138,15 @@ def check_loss_mask(batcher: Batcher) -> str:
 
 def check_gradients(batcher: Batcher) -> str:
     trained = batcher.model.trained
-    loss, _ = training.summed_loss(batcher, EXAMPLES[:1], IMAGES)
-    gradients = torch.autograd.grad(loss, [each.value for each in trained], allow_unused=True)
+
+    def compute(examples: SequenceOf[Example]) -> Any:
+        loss, _ = training.summed_loss(batcher, examples, IMAGES)
+        return torch.autograd.grad(loss, [each.value for each in trained], allow_unused=True)
+
+    # As in a run, gradient checkpointing is turned on if the model needs it.
+    [(_, gradients)] = batcher.map(EXAMPLES[:1], compute)
+    if isinstance(gradients, SequenceError):
+        raise gradients
     for parameter, gradient in zip(trained, gradients, strict=True):
         # A projector may have parts for other inputs, such as video.
         if gradient is None and parameter.is_projector:

@@ -10,10 +10,8 @@ Weights and gradients pass through shared memory: N weights, then N gradients, a
 
 from __future__ import annotations
 
-import base64
 import faulthandler
 import fcntl
-import io
 import json
 import logging
 import mmap
@@ -39,7 +37,7 @@ from comd._engine.errors import (
 )
 
 if TYPE_CHECKING:
-    from comd._engine.batches import Batcher
+    from comd._engine.batches import Batcher, Images
 
 # `TorchChild.protocolVersion` in the program.
 PROTOCOL_VERSION = 1
@@ -182,16 +180,10 @@ class Server:
         return outcomes(inference.score(self.batcher, batch, decode(images)))
 
 
-def decode(images: Json) -> Json:
-    """The program has checked each image, and converted it to a plain JPEG or PNG in base64."""
-    from PIL import Image
+def decode(images: Json) -> Images:
+    from comd._engine.images import EncodedImages
 
-    Image.MAX_IMAGE_PIXELS = None
-    files = {name: io.BytesIO(base64.b64decode(text)) for name, text in images.items()}
-    return {
-        name: Image.open(file, formats=("JPEG", "PNG")).convert("RGB")
-        for name, file in files.items()
-    }
+    return EncodedImages(images)
 
 
 def outcomes(results: list[Any]) -> list[Json]:
@@ -249,11 +241,13 @@ class Connection:
 def main(server_type: Callable[[Callable[[], None]], Any] = Server) -> None:
     """Serves calls until the program closes the socket."""
     faulthandler.enable()
-    # Whatever a package prints must not end up among the replies.
+    # No package may print among the replies, or read a call as the answer to a question.
+    calls = os.fdopen(os.dup(0), "rb")
     connection = Connection(os.fdopen(os.dup(1), "w"))
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     server = server_type(connection.report_progress)
-    for line in sys.stdin.buffer:
+    for line in calls:
         request = json.loads(line)
         try:
             reply = {"result": getattr(server, request["call"])(**request["arguments"])}

@@ -99,8 +99,8 @@ struct Export: ParsableCommand {
     let view = try RunStore(reading: dir)
     if try view.kernelSet().map(WorkerEngine.init) == .torch {
       throw ComdError.failed(
-        "the PyTorch engine's checkpoints cannot be exported. At the run's end, \(dir)/student is a "
-          + "PEFT adapter")
+        "the PyTorch engine's checkpoints cannot be exported. At the run's end, \(dir)/student is "
+          + "a PEFT adapter")
     }
     let trainings = try view.trainings()
     if trainings.isEmpty, try !view.students().isEmpty {

@@ -33,6 +33,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// The worker's parameters have other names, shapes or initial values than most workers'.
   case otherLayout(TrainingID, on: WorkerID)
   case answersSkipped(TrainingID, step: Int, count: Int)
+  case engineWarning(String, from: WorkerID)
   case weightsDiffer(TrainingID, exported: Digest, other: Digest, on: WorkerID)
   /// No worker has the state after the last committed step any more, so training was rolled back.
   case steppedBack(TrainingID, from: Int, to: Int)
@@ -58,7 +59,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
       .trainingFailed, .slowMember, .unreachable, .retryingNonFinite, .otherLayout,
-      .answersSkipped, .aborted:
+      .answersSkipped, .engineWarning, .aborted:
       true
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .validated, .phase:
@@ -107,8 +108,9 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
         + "others' in their names, shapes or initial values. Give all workers the same Python "
         + "packages, and devices with the same precision"
     case .answersSkipped(let training, let step, let count):
-      "\(training) step \(step) has skipped \(count) \(count == 1 ? "answer" : "answers"), for the "
-        + "context length or another reason in the workers' logs. Try a lower --resolution"
+      "\(training) step \(step) has skipped \(count) \(count == 1 ? "answer" : "answers"), which "
+        + "the model cannot read. If the reason is the context length, try a lower --resolution"
+    case .engineWarning(let text, let worker): "worker \(worker.name) says: \(text)"
     case .weightsDiffer(let training, let exported, let other, let worker):
       "\(training): weights \(exported) were exported, but \(worker) has \(other)"
     case .steppedBack(let training, let from, let to):

@@ -27,6 +27,9 @@ public struct RunMachine: Sendable {
   public internal(set) var failure: RunFailure?
   /// The number of the last job whose result this state machine has marked as used.
   private var lastUsedJob: Int64 = 0
+  /// The workers' warnings that the user has seen. Any beyond `warningsMax` are only in their logs.
+  private var shownWarnings: Set<String> = []
+  private static let warningsMax = 30
   /// A new state machine has taken over, so events have no effects.
   private var isReplaced = false
   /// The state from the store, until the recipe has entered its first phase.
@@ -229,6 +232,9 @@ public struct RunMachine: Sendable {
       training?.heard(heartbeat, of: worker, at: now, &effects)
       if let id = heartbeat.training { _ = checkActive(id, for: worker, &effects) }
     case .leaving: training?.drain(worker)
+    case .warning(let text):
+      guard settings.engine == .torch, shownWarnings.count < Self.warningsMax else { return }
+      if shownWarnings.insert(text).inserted { effects.note(.engineWarning(text, from: worker)) }
     case .trainingStatus(let id, let trainingStatus):
       guard checkActive(id, for: worker, &effects) else { return }
       training?.heard(trainingStatus, of: worker, at: now, &effects)

@@ -71,7 +71,7 @@ struct Scheduler: Sendable {
     case .reports(let reports): take(reports, from: worker, at: now, &effects)
     case .leaving: perform(.drain(worker: worker.name), &effects)
     case .goodbye: leave(worker, .goodbye, &effects)
-    case .hello, .trainingStatus, .vote, .shardSaved, .exported, .unreachable: break
+    case .hello, .trainingStatus, .vote, .shardSaved, .exported, .unreachable, .warning: break
     }
     return true
   }

@@ -77,7 +77,7 @@ struct WorkerRegistry: Sendable {
   private var kernelSets: [String: String] = [:]
   private var isKernelSetFixed: Bool
   private let protocolVersion: Int
-  /// Whether workers use an external inference engine.
+  /// The engine that workers need.
   private let engine: WorkerEngine
   private let dependsOnKernels: Bool
   private var fenced: [String: [UInt64]] = [:]

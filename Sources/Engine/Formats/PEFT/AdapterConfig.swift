@@ -42,6 +42,12 @@ public struct AdapterConfig: Sendable {
     return isThere(path) ? try AdapterConfig(ConfigObject(path: path), folder: folder) : nil
   }
 
+  /// Checks a config that others will load with PEFT, where some options import a module by name.
+  /// - Throws: `FormatError` naming the method or option that is not supported.
+  public static func check(file path: String) throws(FormatError) {
+    try checkOptions(ConfigObject(path: path))
+  }
+
   private init(_ config: ConfigObject, folder: String) throws(FormatError) {
     try Self.checkOptions(config)
     self.folder = folder

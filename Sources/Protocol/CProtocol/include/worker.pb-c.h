@@ -31,6 +31,7 @@ typedef struct Comd__UnreachablePeers Comd__UnreachablePeers;
 typedef struct Comd__UnreachablePeers__Peer Comd__UnreachablePeers__Peer;
 typedef struct Comd__Leaving Comd__Leaving;
 typedef struct Comd__Goodbye Comd__Goodbye;
+typedef struct Comd__WorkerWarning Comd__WorkerWarning;
 typedef struct Comd__WorkerMessage Comd__WorkerMessage;
 
 
@@ -295,6 +296,19 @@ struct  Comd__Goodbye
      }
 
 
+/*
+ * For the user, from the PyTorch engine.
+ */
+struct  Comd__WorkerWarning
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData text;
+};
+#define COMD__WORKER_WARNING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&comd__worker_warning__descriptor) \
+    , {0,NULL} }
+
+
 typedef enum {
   COMD__WORKER_MESSAGE__KIND__NOT_SET = 0,
   COMD__WORKER_MESSAGE__KIND_HELLO = 1,
@@ -306,7 +320,8 @@ typedef enum {
   COMD__WORKER_MESSAGE__KIND_EXPORTED = 7,
   COMD__WORKER_MESSAGE__KIND_GOODBYE = 8,
   COMD__WORKER_MESSAGE__KIND_UNREACHABLE = 9,
-  COMD__WORKER_MESSAGE__KIND_LEAVING = 10
+  COMD__WORKER_MESSAGE__KIND_LEAVING = 10,
+  COMD__WORKER_MESSAGE__KIND_WARNING = 11
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__WORKER_MESSAGE__KIND__CASE)
 } Comd__WorkerMessage__KindCase;
 
@@ -325,6 +340,7 @@ struct  Comd__WorkerMessage
     Comd__Goodbye *goodbye;
     Comd__UnreachablePeers *unreachable;
     Comd__Leaving *leaving;
+    Comd__WorkerWarning *warning;
   };
 };
 #define COMD__WORKER_MESSAGE__INIT \
@@ -585,6 +601,25 @@ Comd__Goodbye *
 void   comd__goodbye__free_unpacked
                      (Comd__Goodbye *message,
                       ProtobufCAllocator *allocator);
+/* Comd__WorkerWarning methods */
+void   comd__worker_warning__init
+                     (Comd__WorkerWarning         *message);
+size_t comd__worker_warning__get_packed_size
+                     (const Comd__WorkerWarning   *message);
+size_t comd__worker_warning__pack
+                     (const Comd__WorkerWarning   *message,
+                      uint8_t             *out);
+size_t comd__worker_warning__pack_to_buffer
+                     (const Comd__WorkerWarning   *message,
+                      ProtobufCBuffer     *buffer);
+Comd__WorkerWarning *
+       comd__worker_warning__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   comd__worker_warning__free_unpacked
+                     (Comd__WorkerWarning *message,
+                      ProtobufCAllocator *allocator);
 /* Comd__WorkerMessage methods */
 void   comd__worker_message__init
                      (Comd__WorkerMessage         *message);
@@ -651,6 +686,9 @@ typedef void (*Comd__Leaving_Closure)
 typedef void (*Comd__Goodbye_Closure)
                  (const Comd__Goodbye *message,
                   void *closure_data);
+typedef void (*Comd__WorkerWarning_Closure)
+                 (const Comd__WorkerWarning *message,
+                  void *closure_data);
 typedef void (*Comd__WorkerMessage_Closure)
                  (const Comd__WorkerMessage *message,
                   void *closure_data);
@@ -675,6 +713,7 @@ extern const ProtobufCMessageDescriptor comd__unreachable_peers__descriptor;
 extern const ProtobufCMessageDescriptor comd__unreachable_peers__peer__descriptor;
 extern const ProtobufCMessageDescriptor comd__leaving__descriptor;
 extern const ProtobufCMessageDescriptor comd__goodbye__descriptor;
+extern const ProtobufCMessageDescriptor comd__worker_warning__descriptor;
 extern const ProtobufCMessageDescriptor comd__worker_message__descriptor;
 
 PROTOBUF_C__END_DECLS
