@@ -23,8 +23,8 @@ from comd._engine.training import Example
 
 # The largest relative error that rounding explains.
 TOLERANCES = {"f32": 1e-3, "bf16": 0.3}
-STEPS = 3
-LEARNING_RATE = 5e-4
+# A step of the default size may overshoot in a large model.
+LEARNING_RATES = (5e-4, 5e-5, 5e-6)
 
 
 def question(text: str, image: str) -> list[Message]:
@@ -185,18 +185,17 @@ def check_generation(batcher: Batcher) -> str:
 
 
 def check_training(batcher: Batcher) -> str:
-    """Takes steps of the size of Adam's first one."""
-    losses = []
+    """Takes Adam's first step, which is along the sign of the gradient."""
     start = time.monotonic()
-    for _ in range(STEPS + 1):
-        loss, gradient = gradient_of(batcher, EXAMPLES[:2])
-        losses.append(loss)
-        weights = training.read_weights(batcher.model)
-        training.write_weights(batcher.model, weights - LEARNING_RATE * gradient.sign())
-    seconds = (time.monotonic() - start) / len(losses)
-    course = ", ".join(f"{loss:.3f}" for loss in losses)
-    require(min(losses[1:]) < losses[0], f"the loss does not fall: {course}")
-    return f"the loss falls ({course}), in {seconds:.2f} s a step"
+    before, gradient = gradient_of(batcher, EXAMPLES[:2])
+    seconds = time.monotonic() - start
+    weights = training.read_weights(batcher.model)
+    for learning_rate in LEARNING_RATES:
+        training.write_weights(batcher.model, weights - learning_rate * gradient.sign())
+        after, _ = gradient_of(batcher, EXAMPLES[:2])
+        if after < before:
+            return f"the loss falls from {before:.3f} to {after:.3f}, in {seconds:.2f} s a step"
+    raise UnsupportedModelError(f"the loss does not fall from {before:.3f}")
 
 
 def gradient_of(batcher: Batcher, examples: list[Example]) -> tuple[float, Any]:
