@@ -36,6 +36,7 @@ struct SettingFlagTests {
       "teacher-model": "other", "teacher-resolution": "64", "student": model, "resolution": "32",
       "preset": "paper", "max-teacher-requests": "50", "iterations": "3", "selection": "margin",
       "seed": "2", "max-new-tokens": "5", "learning-rate": "3e-3", "budget": "2",
+      "device": "cuda:1",
     ]
     return same.mapValues { ($0, $0) }.merging([
       "choices": ("x,y", "[x, y]"), "describe": ("a=the first", "{ a: the first }"),

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 11_444_470_683_859_634_033)
+    #expect(hash == 17_762_289_437_621_185_315)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)
