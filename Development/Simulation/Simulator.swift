@@ -131,6 +131,7 @@ final class Simulator {
     self.plan = plan
     network = Network(plan, seed: seed)
     store = StoreModel(bug: bug, hasFaultyWorker: plan.faultyWorker != nil)
+    store.hasNoisyGradients = world.hasNoisyGradients
     recipe = SimulatedRecipe(world.workload, bug: bug)
     leaseChecker = LeaseChecker(duration: world.settings.timing.leaseDuration)
     isHealed = false

@@ -80,6 +80,8 @@ struct StoreModel {
   let bug: PlantedBug?
   /// Whether two results for the same work may differ.
   let hasFaultyWorker: Bool
+  /// Whether a step that is repeated after a rollback has another loss.
+  var hasNoisyGradients = false
 
   init(bug: PlantedBug?, hasFaultyWorker: Bool) {
     self.bug = bug
@@ -298,7 +300,8 @@ struct StoreModel {
       trainings[id]?.stepsCommitted = step + 1
     } else if losses[id]?[step] != totals.loss {
       // A faulty worker may have contributed to the first one.
-      if !hasFaultyWorker, distrusted.isEmpty { violations.append(.lossDiffers(id, step: step)) }
+      let mayDiffer = hasFaultyWorker || !distrusted.isEmpty || hasNoisyGradients
+      if !mayDiffer { violations.append(.lossDiffers(id, step: step)) }
       losses[id]?[step] = totals.loss
     }
     if trainings[id]?.position != nil { trainings[id]?.position = step + 1 }
