@@ -140,5 +140,7 @@ class Simulated(Recording):
 
 
 if __name__ == "__main__":
+    # The program keeps a script's folder off the path.
+    sys.path.append(os.path.dirname(__file__))
     Recording.folder = pathlib.Path(sys.argv[2])
     server.main(globals()[sys.argv[1]])
