@@ -257,12 +257,17 @@ class ModelTests(unittest.TestCase):
         self.assertFalse((self.folder / "ran").exists())
 
     def test_settings_that_load_other_files_are_refused(self):
-        self.change_config(text_config={"attn_implementation": "somebody/kernel"})
-        self.assert_refused("attn_implementation in config.json refers to files from elsewhere")
-        self.change_config(text_config={})
-        other_model = {"audio_tokenizer_name_or_path": "/elsewhere"}
-        (self.folder / "audio_tokenizer_config.json").write_text(json.dumps(other_model))
-        self.assert_refused("audio_tokenizer_name_or_path in audio_tokenizer_config.json refers")
+        settings = {
+            "config.json": ("attn_implementation", "somebody/kernel"),
+            "preprocessor_config.json": ("audio_tokenizer", "somebody/model"),
+        }
+        for name, (key, value) in settings.items():
+            path = self.folder / name
+            original = path.read_text()
+            path.write_text(json.dumps(json.loads(original) | {key: value}))
+            with self.assertRaisesRegex(errors.UnsupportedModelError, f"{key} in {name} refers"):
+                self.server.check(self.folder)
+            path.write_text(original)
 
     def test_an_adapter_with_tensors_of_other_names_is_refused(self):
         load_for_training(self.server, "qwen2_5_vl")
