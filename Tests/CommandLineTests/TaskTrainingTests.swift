@@ -6,15 +6,12 @@ import ComdTasks
 import TestSupport
 import Testing
 
-@Suite("The fine-tuning of a task", .timeLimit(.minutes(5)))
+@Suite("The fine-tuning of a task", .timeLimit(.minutes(20)))
 struct TaskTrainingTests {
   @Test("saves a checkpoint at Ctrl-C, repeats no step, and leaves one copy of the student")
   func interrupted() async throws {
     let trial = try await TaskTrial(images: 300)
-    // If a periodic checkpoint is being uploaded, Ctrl-C waits for that one instead.
-    _ = try trial.config()
-    let text = try trial.text("task.yaml").replacing("save_steps: 10", with: "save_steps: 10000")
-    let config = try trial.folder.write("task.yaml", text)
+    let config = try trial.config()
     let run = trial.folder.path("stopped")
     try await trial.comd("run", "--config", config, "--dir", trial.folder.path("whole"))
     let interrupt = Reaction(texts: ["validation loss"]) { kill($0, SIGINT) }

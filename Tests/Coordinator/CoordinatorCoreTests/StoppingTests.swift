@@ -44,13 +44,48 @@ struct StoppingTests {
     _ = group.driver.handle(.command(.pause))
     var busy = [group.driver.machine.isTrainingBusy]
     let effects = group.vote(alice, plan)
-    let isSaved = effects.messages(to: alice).contains {
-      if case .commitStep(_, 0, _, isSaved: true) = $0 { true } else { false }
-    }
-    #expect(isSaved && effects.steps(to: alice).isEmpty)
+    #expect(beginsCheckpoint(effects) && effects.steps(to: alice).isEmpty)
     busy.append(group.driver.machine.isTrainingBusy)
-    _ = group.driver.handle(
-      .manifestWritten(group.training, TrainingCheckpoint(step: 1, state: digest(5))))
+    _ = writeCheckpoint(after: 1, in: &group)
     #expect(busy + [group.driver.machine.isTrainingBusy] == [true, true, false])
+  }
+
+  @Test("for a pause between two steps with one more step, whose checkpoint saves them all")
+  func pauseWhileGathering() throws {
+    var group = Group([alice], samples: 100)
+    let first = try #require(group.ready(alice).steps(to: alice).first)
+    _ = group.driver.join(bob)
+    _ = group.driver.say(.trainingStatus(group.training, .preparing), bob)
+    try #require(group.vote(alice, first).steps(to: alice).isEmpty, "it waits for the new worker")
+    #expect(group.driver.machine.isTrainingBusy)
+
+    let second = try #require(group.driver.handle(.command(.pause)).steps(to: alice).first)
+    let effects = group.vote(alice, second)
+    #expect(beginsCheckpoint(effects) && effects.steps(to: alice).isEmpty)
+    #expect(writeCheckpoint(after: 2, in: &group).steps(to: alice).isEmpty)
+    #expect(!group.driver.machine.isTrainingBusy)
+  }
+
+  @Test("for a pause during the upload of an earlier checkpoint with a checkpoint of its own")
+  func pauseWhileSaving() throws {
+    var group = Group([alice], samples: 100, checkpointEvery: 1)
+    let first = try #require(group.ready(alice).steps(to: alice).first)
+    let second = try #require(group.vote(alice, first).steps(to: alice).first)
+    _ = group.driver.handle(.command(.pause))
+    #expect(!beginsCheckpoint(group.vote(alice, second)))
+
+    let third = try #require(writeCheckpoint(after: 1, in: &group).steps(to: alice).first)
+    #expect(beginsCheckpoint(group.vote(alice, third)))
+  }
+
+  private func beginsCheckpoint(_ effects: [Effect]) -> Bool {
+    effects.messages(to: alice).contains {
+      if case .commitStep(_, _, _, isSaved: true) = $0 { true } else { false }
+    }
+  }
+
+  private func writeCheckpoint(after steps: Int, in group: inout Group) -> [Effect] {
+    group.driver.handle(
+      .manifestWritten(group.training, TrainingCheckpoint(step: steps, state: digest(5))))
   }
 }

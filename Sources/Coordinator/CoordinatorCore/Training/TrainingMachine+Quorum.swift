@@ -61,7 +61,8 @@ extension TrainingMachine {
     let isOver = stateMissingSince.map { now - $0 >= timing.statePatience } ?? false
     return decideQuorum(
       quorum, position: position, best: plan.baseStep, isPaused: isPaused,
-      isReconnecting: now < reconnectUntil && !haveAllReported, mayWaitForOthers: now < gatherUntil,
+      isReconnecting: now < reconnectUntil && !haveAllReported,
+      mayWaitForOthers: now < gatherUntil && !self.isPaused,
       mayStepBack: isOver || (!quorum.isCovered && position > plan.baseStep && haveAllReported))
   }
 

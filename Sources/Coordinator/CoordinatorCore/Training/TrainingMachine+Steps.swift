@@ -51,8 +51,10 @@ extension TrainingMachine {
       return false
     }
     let quorum = quorum(at: now)
-    // The last step has no checkpoint, so its export is not paused.
-    let decision = decide(quorum, at: now, isPaused: isPaused && position < stepsTotal)
+    // Only a commit begins a checkpoint, so a pause takes one more step if none is under way. The
+    // last step has no checkpoint, so its export is not paused.
+    let mayRest = position < stepsTotal && (isSaving || !hasUnsavedSteps)
+    let decision = decide(quorum, at: now, isPaused: isPaused && mayRest)
     let lastWait = waiting
     let since = stateMissingSince
     waiting = nil
@@ -375,12 +377,22 @@ extension TrainingMachine {
     zip(saving.shards, saving.owners).contains { $0 == nil && participants[$1] == nil }
   }
 
-  /// Whether a step, a checkpoint or the student's upload is under way, which a stop would waste.
+  private var isSaving: Bool { saving.map { !isLost($0) } ?? false }
+
+  private var hasUnsavedSteps: Bool { position > plan.baseStep }
+
+  /// Whether a stop would waste work: a step, a checkpoint or the student's upload that is under
+  /// way, or committed steps that the workers can still save.
   var isBusy: Bool {
     switch mode {
     case .stepping: true
     case .exporting: !participants.isEmpty
-    case .between, .finished: saving.map { !isLost($0) } ?? false
+    case .finished: isSaving
+    case .between:
+      switch waiting {
+      case .gathering, .testingLinks: isSaving || hasUnsavedSteps
+      case .paused, .reconnecting, .noWorkers, .nobodyReady, .stateMissing, nil: isSaving
+      }
     }
   }
 }

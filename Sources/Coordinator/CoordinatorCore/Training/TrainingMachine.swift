@@ -196,7 +196,7 @@ struct TrainingMachine: Sendable {
   var lastLoss: Double?
   /// By epoch. After a rollback, some are from beyond `position`.
   var validationLosses: [Double]
-  /// While the run is paused, the open step ends with a checkpoint.
+  /// While the run is paused, training rests as soon as all of its steps are in a checkpoint.
   var isPaused = false
   var failures = RepeatedFailures()
   /// Why training cannot continue.
