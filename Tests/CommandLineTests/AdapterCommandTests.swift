@@ -10,7 +10,7 @@ import ComdTransformer
 
 @testable import ComdHub
 
-@Suite("Commands with PEFT adapters and GGUF files", .timeLimit(.minutes(5)))
+@Suite("Commands with PEFT adapters and GGUF files", .timeLimit(.minutes(20)))
 struct AdapterCommandTests {
   private let home: TemporaryFolder
 

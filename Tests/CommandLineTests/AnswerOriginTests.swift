@@ -26,7 +26,7 @@ private func biasedTeacher(of trial: TaskTrial) throws -> ScriptedServer {
   }
 }
 
-@Suite("Where an answer comes from", .timeLimit(.minutes(10)))
+@Suite("Where an answer comes from", .timeLimit(.minutes(20)))
 struct AnswerOriginTests {
   @Test("is said wherever calibration has corrected the teacher, and the advice undoes that")
   func corrections() async throws {

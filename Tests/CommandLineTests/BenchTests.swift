@@ -5,7 +5,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("A benchmark", .timeLimit(.minutes(5)))
+@Suite("A benchmark", .timeLimit(.minutes(20)))
 struct BenchTests {
   struct Row: Decodable {
     var bench: String

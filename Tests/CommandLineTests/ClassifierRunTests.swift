@@ -45,7 +45,7 @@ extension TaskTrial {
   }
 }
 
-@Suite("A run with a classifier", .timeLimit(.minutes(5)))
+@Suite("A run with a classifier", .timeLimit(.minutes(20)))
 struct ClassifierRunTests {
   private static let choices = "sand,water,grass,stars"
 

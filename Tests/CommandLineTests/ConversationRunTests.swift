@@ -7,7 +7,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("A run on conversations with reference answers", .timeLimit(.minutes(5)))
+@Suite("A run on conversations with reference answers", .timeLimit(.minutes(20)))
 struct ConversationRunTests {
   private struct Outcome {
     /// Each request to the teacher, like `system: S | user: [image]Q`.

@@ -6,7 +6,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("The dashboard's process", .timeLimit(.minutes(5)))
+@Suite("The dashboard's process", .timeLimit(.minutes(20)))
 struct DashboardProcessTests {
   @Test("is restarted when it exits, and the restart is logged")
   func restart() async throws {

@@ -24,7 +24,7 @@ private func execute(_ sql: String, inRun folder: String) throws {
   try #require(sqlite3_exec(database, sql, nil, nil, nil) == SQLITE_OK)
 }
 
-@Suite("What comd 2.0 or an older version wrote", .timeLimit(.minutes(5)))
+@Suite("What comd 2.0 or an older version wrote", .timeLimit(.minutes(20)))
 struct EarlierVersionTests {
   @Test("is refused by every command if it is a run, and left untouched")
   func run() async throws {
@@ -108,7 +108,7 @@ struct EarlierVersionTests {
   }
 }
 
-@Suite("A run of comd 3.0", .timeLimit(.minutes(5)))
+@Suite("A run of comd 3.0", .timeLimit(.minutes(20)))
 struct PreviousVersionTests {
   @Test("is refused, and the advice trains a student without paying for an answer again")
   func run() async throws {

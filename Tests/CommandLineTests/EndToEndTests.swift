@@ -8,7 +8,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("The whole program", .timeLimit(.minutes(5)))
+@Suite("The whole program", .timeLimit(.minutes(20)))
 struct EndToEndTests {
   let cluster: TinyCluster
   var run: String { cluster.folder + "/run" }

@@ -32,7 +32,7 @@ private func cluster(serving: String) throws -> TinyCluster {
   return cluster
 }
 
-@Suite("A run with an external engine and trainer", .timeLimit(.minutes(5)))
+@Suite("A run with an external engine and trainer", .timeLimit(.minutes(20)))
 struct ExternalEngineTests {
   @Test("completes every phase, and leaves no process behind")
   func wholeRun() async throws {

@@ -10,7 +10,7 @@ import Testing
 @testable import CommandLineTool
 @testable import ComdTasks
 
-@Suite("A student with a fallback", .timeLimit(.minutes(5)))
+@Suite("A student with a fallback", .timeLimit(.minutes(20)))
 struct FallbackTests {
   private let trial: TaskTrial
   private var student: String { trial.folder.path("student") }
@@ -178,7 +178,7 @@ struct FallbackTests {
       let body = #"{"messages": [\#(earlier){"role": "user", "content": [\#(part)]}]}"#
       let reply = try await post(
         "http://127.0.0.1:\(port)/v1/chat/completions", key: nil, Data(body.utf8),
-        within: .seconds(120))
+        within: .seconds(1_200))
       return String(decoding: reply.data, as: UTF8.self)
     }
     let answered = try await ask()

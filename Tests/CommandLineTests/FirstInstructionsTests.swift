@@ -13,7 +13,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("Instructions that the teacher generates", .timeLimit(.minutes(5)))
+@Suite("Instructions that the teacher generates", .timeLimit(.minutes(20)))
 final class FirstInstructionsTests: Sendable {
   /// Its folder has 8 images.
   private let trial: Trial

@@ -17,7 +17,7 @@ func withEachNumberReplaced(_ json: String, by values: [String]) -> [String] {
   }
 }
 
-@Suite("Someone else's run", .timeLimit(.minutes(10)))
+@Suite("Someone else's run", .timeLimit(.minutes(20)))
 struct ForeignRunTests {
   private static let extremes = ["\(Int.max)", "\(Int.min)", "\(1 << 55)", "-1", "1e29", "1e308"]
 

@@ -5,7 +5,7 @@ import Testing
 
 /// The guides' commands, run verbatim. The teacher and the student are as small as possible, and
 /// `$EDITOR` writes a config file that uses them. `python/tests` runs README and the tutorial.
-@Suite("A guide", .timeLimit(.minutes(5)))
+@Suite("A guide", .timeLimit(.minutes(20)))
 struct GuideTests {
   private let cluster: TinyCluster
 

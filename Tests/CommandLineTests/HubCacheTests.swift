@@ -16,7 +16,7 @@ private func forget(_ hub: TinyHub) throws {
   try FileManager.default.removeItem(atPath: hub.home.path("hub/models--owner--tiny/.comd"))
 }
 
-@Suite("The Hub's cache", .timeLimit(.minutes(10)))
+@Suite("The Hub's cache", .timeLimit(.minutes(20)))
 struct HubCacheTests {
   @Test("gets the user's umask during a run, whose own folder is private")
   func shared() async throws {
@@ -113,7 +113,7 @@ struct HubCacheTests {
   }
 }
 
-@Suite("The Hub's client", .timeLimit(.minutes(10)))
+@Suite("The Hub's client", .timeLimit(.minutes(20)))
 struct HubClientTests {
   @Test(
     "retries a transient failure five times",

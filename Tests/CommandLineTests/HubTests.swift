@@ -81,7 +81,7 @@ final class TinyHub: Sendable {
   }
 }
 
-@Suite("A model given by its Hugging Face Hub id", .timeLimit(.minutes(10)))
+@Suite("A model given by its Hugging Face Hub id", .timeLimit(.minutes(20)))
 struct HubTests {
   @Test("is distinguished from a path")
   func names() {

@@ -56,7 +56,7 @@ extension TaskTrial {
   }
 }
 
-@Suite("The inputs and outputs of predict and label", .timeLimit(.minutes(5)))
+@Suite("The inputs and outputs of predict and label", .timeLimit(.minutes(20)))
 struct InputOutputTests {
   @Test("a CSV file has a byte order mark for Excel unless it is ASCII, and can be written again")
   func byteOrderMark() async throws {

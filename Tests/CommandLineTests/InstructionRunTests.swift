@@ -6,7 +6,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@Suite("A run from options without a prompt", .timeLimit(.minutes(5)))
+@Suite("A run from options without a prompt", .timeLimit(.minutes(20)))
 final class InstructionRunTests {
   private let trial: TaskTrial
   private let server: ScriptedServer

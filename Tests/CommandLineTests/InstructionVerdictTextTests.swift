@@ -43,7 +43,7 @@ struct InstructionVerdictTextTests {
       (2, true, "The student does not seem to use the image"),
     ])
   func headline(count: Int, learned: Bool, expected: String) throws {
-    let text = resultText(try report(questions(count, "color", learned: learned)))
+    let text = reportText(try report(questions(count, "color", learned: learned)))
     #expect(text.hasPrefix(expected))
     #expect(text.contains("become worse") == expected.contains("worse"))
     #expect(text.contains("What the student has learned") == expected.contains("improved"))
@@ -52,7 +52,7 @@ struct InstructionVerdictTextTests {
   @Test("gives the agreement before and after, its interval, and the saved student's requests")
   func numbers() throws {
     let asked = questions(8, "color", learned: true) + questions(2, "color", learned: false)
-    let text = resultText(try report(asked))
+    let text = reportText(try report(asked))
     #expect(text.contains("is 80.0 % (95 % interval 44 to 97), against 20.0 % before"))
     #expect(text.contains(/1 \(the saved student\) +1,500 +80 % \(44 to 97\)/), "\(text)")
     #expect(text.contains("10 questions about 10 held-out images"))
@@ -60,7 +60,7 @@ struct InstructionVerdictTextTests {
 
   @Test("says in its first paragraph that a gain needs no image, and what to try")
   func guessing() throws {
-    let text = resultText(try report(questions(40, "color", learned: true, control: true)))
+    let text = reportText(try report(questions(40, "color", learned: true, control: true)))
     let paragraph = text.components(separatedBy: "\n\n")[0]
     #expect(paragraph.hasPrefix("The student does not seem to use the image"))
     #expect(paragraph.contains("Given another image with each question, it agrees on 100.0 %"))
@@ -72,7 +72,7 @@ struct InstructionVerdictTextTests {
     let asked =
       questions(30, "color", learned: true)
       + questions(31, "position", learned: true, control: true)
-    let text = resultText(try report(asked))
+    let text = reportText(try report(asked))
     #expect(text.contains("It has learned: color.\n"))
     #expect(text.contains(/position +31 .* 100 % +\+0 \(/), "\(text)")
   }
@@ -87,7 +87,7 @@ struct InstructionVerdictTextTests {
       questions(120, "color", learned: true) + guessed(20, "position") + guessed(21, "reading")
       + guessed(22, "counting") + guessed(23, "my own") + guessed(9, "activity")
       + questions(30, "presence", learned: true, control: true)
-    let lines = resultText(try report(asked)).split(separator: "\n")
+    let lines = reportText(try report(asked)).split(separator: "\n")
     let advice = lines.filter { $0.hasPrefix("It does not clearly beat the control at") }
     try #require(advice.count == 4)
     #expect(advice[0].contains("at: counting.") && advice[0].contains("more images"))
@@ -106,7 +106,7 @@ struct InstructionVerdictTextTests {
     let losses = (0..<40).map { ($0 < 30 ? 0.5 : lastLoss) + ($0.isMultiple(of: 2) ? noise : 0) }
     var report = try report(questions(30, "color", learned: true))
     report.instructionVerdict?.lossCurve = LossCurve(losses: losses, answers: 4_000)
-    let text = resultText(report)
+    let text = reportText(report)
     #expect(text.components(separatedBy: "\n\n")[0].contains(expected))
     #expect(text.contains(/answers so far +1,000 +2,000 +3,000 +4,000/))
     #expect(reportPage(report).contains("Loss on new answers, by the number of answers"))
@@ -122,6 +122,8 @@ struct InstructionVerdictTextTests {
     let text = try #require(verdict).text
     #expect(text.contains("requests for training would raise the agreement to roughly 93 %"))
     let earlier = InstructionVerdict(asked, requests: [0, 100, 400, 1_600], iteration: 2)
+    let saved = "was 60 %, 80 %, 90 %. The student of iteration 2 is saved."
+    #expect(earlier?.qualifications.contains { $0.hasSuffix(saved) } == true)
     #expect(earlier?.text.contains("If this trend continues") == false)
   }
 
@@ -131,7 +133,7 @@ struct InstructionVerdictTextTests {
     for index in 0..<28 {
       asked[index].answers[1] = .init("other words", agreement: 0, gradedBy: .nobody)
     }
-    let text = resultText(try report(asked))
+    let text = reportText(try report(asked))
     #expect(text.hasPrefix("Inconclusive: too many answers were not measured"))
     #expect(text.contains("is at least 6.7 %") && text.contains("28 of its 30 answers"))
   }
@@ -145,7 +147,7 @@ struct InstructionVerdictTextTests {
         ? .init("other words", agreement: 1, gradedBy: .judge)
         : .init("other words", agreement: 0, gradedBy: .judgeWithoutScores)
     }
-    let text = resultText(try report(asked))
+    let text = reportText(try report(asked))
     #expect(text.contains("is at least 30.0 % (95 % interval 15 to 100)"), "\(text)")
     #expect(text.contains("no scores for 21 answers") && !text.contains("random sample"))
   }
@@ -167,15 +169,28 @@ struct InstructionVerdictTextTests {
       questions(30, "color", learned: true)
         + questions(20, "counting", learned: false, control: false)
         + questions(2, "reading", learned: false))
-    for text in [resultText(report), reportPage(report)] {
+    for text in [reportText(report), reportPage(report)] {
       #expect(text.contains(/It has learned: color\.\sIt is worse at: counting\./))
+    }
+  }
+
+  @Test("fits on a screen at the end of a run, with the control, however many skills there are")
+  func oneScreen() throws {
+    let asked = (0..<40).flatMap { skill in
+      questions(30 + skill, "the user's skill number \(skill)", learned: skill % 4 != 0)
+    }
+    let text = resultText(try report(asked), runFolder: "runs/demo")
+    expectOneScreen(text)
+    #expect(text.hasPrefix("The student has improved."))
+    for kept in ["Given another image", "Accuracy on shapes", "comd report runs/demo"] {
+      #expect(text.contains(kept), "\(kept) in \(text)")
     }
   }
 
   @Test("leaves the timings to the full report and the page's appendix", arguments: [0, 20])
   func timings(count: Int) throws {
     let report = try report(questions(count, "color", learned: true))
-    let result = resultText(report)
+    let result = resultText(report, runFolder: "runs/demo")
     #expect(result.contains("There is no verdict") == (count == 0))
     #expect(result.contains("student: runs/demo/student"))
     for detail in ["answering", "kernels", "1510 attempts"] {
@@ -196,6 +211,6 @@ struct InstructionVerdictTextTests {
     #expect(page.contains("&lt;script&gt;") && !page.contains("<script"))
     // The first screen repeats three of the examples.
     #expect(page.ranges(of: "data:image/png;base64,").count == 3 + 8 + 2)
-    #expect(!resultText(report).unicodeScalars.contains("\u{1b}"))
+    #expect(!resultText(report, runFolder: "r").unicodeScalars.contains("\u{1b}"))
   }
 }

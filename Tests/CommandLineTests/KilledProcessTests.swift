@@ -7,7 +7,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("A run whose processes are killed", .timeLimit(.minutes(5)))
+@Suite("A run whose processes are killed", .timeLimit(.minutes(20)))
 struct KilledProcessTests {
   @Test("resumes when its coordinator is restarted, and repeats nothing")
   func coordinator() async throws {

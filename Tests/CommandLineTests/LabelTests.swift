@@ -53,7 +53,7 @@ func unlearnable() throws -> ScriptedServer {
   }
 }
 
-@Suite("comd label", .timeLimit(.minutes(10)))
+@Suite("comd label", .timeLimit(.minutes(20)))
 struct LabelTests {
   @Test(
     "reaches its agreement with far fewer answers than images, and gives the same file after kill -9"

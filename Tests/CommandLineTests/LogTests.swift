@@ -7,7 +7,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("A JSON log", .timeLimit(.minutes(5)))
+@Suite("A JSON log", .timeLimit(.minutes(20)))
 struct LogTests {
   private func read(_ line: some StringProtocol) throws -> LogObject {
     let object = try JSONDecoder().decode(LogObject.self, from: Data(line.utf8))

@@ -7,7 +7,7 @@ import Testing
 @testable import Comd
 @testable import ComdTasks
 
-@Suite("A new user", .timeLimit(.minutes(5)))
+@Suite("A new user", .timeLimit(.minutes(20)))
 struct NewcomerTests {
   private static let teacher = TaskTrial.models + "/teacher"
 

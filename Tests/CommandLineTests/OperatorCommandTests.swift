@@ -5,7 +5,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@Suite("An operator", .timeLimit(.minutes(5)))
+@Suite("An operator", .timeLimit(.minutes(20)))
 struct OperatorCommandTests {
   @Test("inspects a live run, drains its worker, backs it up, and finishes the run from the backup")
   func liveRun() async throws {

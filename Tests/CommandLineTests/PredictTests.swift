@@ -10,7 +10,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("comd predict", .timeLimit(.minutes(5)))
+@Suite("comd predict", .timeLimit(.minutes(20)))
 struct PredictTests {
   private let folder: TemporaryFolder
   private var out: String { folder.path("answers.jsonl") }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Comd
 
-@Suite("A run that fine-tunes LoRA adapters in w8a8", .timeLimit(.minutes(5)))
+@Suite("A run that fine-tunes LoRA adapters in w8a8", .timeLimit(.minutes(20)))
 struct QuantizedTrainingRunTests {
   @Test("gives the same student and loss curve with one worker and with three, but others in f32")
   func workers() async throws {

@@ -182,8 +182,8 @@ struct ReportTests {
     #expect(
       summary(of: report) == [
         "The student was fine-tuned on the teacher's answers to 400 instructions in 1 iteration.",
-        "Accuracy on shapes is 62.5 %; before fine-tuning it was 37.5 %, and the "
-          + "teacher scores 95.0 %.",
+        "Accuracy on shapes is 62.5 %; before fine-tuning it was 37.5 %. "
+          + "The teacher scores 95.0 %.",
       ])
     let whole = try RunReport(
       json: Data(

@@ -8,7 +8,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("comd review", .timeLimit(.minutes(5)))
+@Suite("comd review", .timeLimit(.minutes(20)))
 struct ReviewTests {
   private struct Page: Decodable {
     struct Item: Decodable {

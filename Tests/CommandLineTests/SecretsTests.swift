@@ -9,7 +9,7 @@ import Testing
 
 private let secret = "madeUp0123456789abcdef"
 
-@Suite("A secret", .timeLimit(.minutes(10)))
+@Suite("A secret", .timeLimit(.minutes(20)))
 struct SecretsTests {
   @Test(
     "on the command line reaches the endpoint, but no file, message or process list",

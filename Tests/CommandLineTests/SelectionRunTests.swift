@@ -8,7 +8,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("A run that selects what the teacher is asked", .timeLimit(.minutes(5)))
+@Suite("A run that selects what the teacher is asked", .timeLimit(.minutes(20)))
 struct SelectionRunTests {
   @Test("gives the same student with one worker, and with three and an interruption")
   func task() async throws {

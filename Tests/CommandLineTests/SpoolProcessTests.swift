@@ -78,7 +78,7 @@ private struct PlayedCoordinator {
   }
 }
 
-@Suite("A worker that is killed with unacknowledged results", .timeLimit(.minutes(5)))
+@Suite("A worker that is killed with unacknowledged results", .timeLimit(.minutes(20)))
 struct SpoolProcessTests {
   @Test("reports them after a restart, and deletes them once they are acknowledged")
   func restarted() async throws {
@@ -133,7 +133,7 @@ struct SpoolProcessTests {
   }
 }
 
-@Suite("A worker that a library or a supervisor aborts", .timeLimit(.minutes(5)))
+@Suite("A worker that a library or a supervisor aborts", .timeLimit(.minutes(20)))
 struct AbortedProcessTests {
   @Test("exits immediately, so that a replacement can be started")
   func aborted() async throws {

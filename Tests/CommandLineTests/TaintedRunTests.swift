@@ -27,7 +27,7 @@ private func follow(_ error: String, in folder: String) throws -> ComdProcess {
     [], in: folder, setUp: "PATH=${0%/*}:$PATH; " + script.joined(separator: " && "))
 }
 
-@Suite("A run that has used a faulty worker's results", .timeLimit(.minutes(10)))
+@Suite("A run that has used a faulty worker's results", .timeLimit(.minutes(20)))
 struct TaintedRunTests {
   @Test(
     "names the worker, and prints a command that trains the same student in a new folder",

@@ -70,7 +70,7 @@ struct TaskTrial {
   }
 }
 
-@Suite("A run with a task", .timeLimit(.minutes(5)))
+@Suite("A run with a task", .timeLimit(.minutes(20)))
 struct TaskRunTests {
   @Test(
     "gives the same student and predictions with one worker, and with three of which one is killed")

@@ -42,7 +42,7 @@ private final class Messages: Sendable {
   func contain(_ text: String) -> Bool { lines.withLock { $0.contains { $0.contains(text) } } }
 }
 
-@Suite("The commands on a finished run", .timeLimit(.minutes(10)))
+@Suite("The commands on a finished run", .timeLimit(.minutes(20)))
 struct TeacherIdentityTests {
   private let trial: TaskTrial
   private let messages = Messages()

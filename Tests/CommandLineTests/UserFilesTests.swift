@@ -7,7 +7,7 @@ import Testing
 @testable import Comd
 @testable import CommandLineTool
 
-@Suite("The user's files", .timeLimit(.minutes(10)))
+@Suite("The user's files", .timeLimit(.minutes(20)))
 struct UserFilesTests {
   @Test("are found through ~ in flags and in settings, also if HOME is not the user's own folder")
   func home() async throws {

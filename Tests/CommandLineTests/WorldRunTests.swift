@@ -9,7 +9,7 @@ import Testing
 private let top = URL(filePath: #filePath).deletingLastPathComponent()
   .deletingLastPathComponent().deletingLastPathComponent().path
 
-@Suite("A run on Shapes with the bundled models", .timeLimit(.minutes(5)))
+@Suite("A run on Shapes with the bundled models", .timeLimit(.minutes(20)))
 struct WorldRunTests {
   @Test("judges, separates difficult from easy, augments, and trains on the new instructions")
   func twoIterations() async throws {

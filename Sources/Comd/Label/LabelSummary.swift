@@ -18,7 +18,7 @@ public struct LabelSummary: Codable, Sendable {
 
   /// Of the earlier ones, the text has only those that miss their targets.
   private static let latestCertificates = 10
-  /// The text's table has the most frequent classes.
+  /// The report's table has the most frequent classes.
   private static let classRowsMax = 40
 
   /// One for the images of the first call, and one for those that each later call found new.
@@ -71,14 +71,7 @@ public struct LabelSummary: Codable, Sendable {
         "The review found \(grouped(count)) answers wrong without correcting them. They are marked "
           + "`rejected`.")
     }
-    let corrected = marks[AnswerLine.Mark.corrected.rawValue] ?? 0
-    let answered = sources[AnswerLine.Source.teacher.rawValue] ?? 0
-    if let corrections = Corrections(count: corrected, of: answered) {
-      sentences.append(
-        corrections.sentence + " They are marked `corrected`, and the student is trained on such "
-          + "answers, too. To label with the teacher's own, rerun with --no-calibration, another "
-          + "--dir, and `--results-from \(shellWord(runFolder))`.")
-    }
+    if let correctionSentence { sentences.append(correctionSentence) }
     if let first = skipped.problems.first {
       let introduction =
         skipped.images == 1
@@ -89,7 +82,16 @@ public struct LabelSummary: Codable, Sendable {
     return sentences
   }
 
-  /// The outcome with which the run's report page begins.
+  private var correctionSentence: String? {
+    let corrected = marks[AnswerLine.Mark.corrected.rawValue] ?? 0
+    let answered = sources[AnswerLine.Source.teacher.rawValue] ?? 0
+    guard let corrections = Corrections(count: corrected, of: answered) else { return nil }
+    return corrections.sentence + " They are marked `corrected`, and the student is trained on "
+      + "such answers, too. To label with the teacher's own, rerun with --no-calibration, another "
+      + "--dir, and `--results-from \(shellWord(runFolder))`."
+  }
+
+  /// The outcome with which the run's report begins.
   var reportLead: ReportLead {
     ReportLead(
       headline: isCertified
@@ -99,7 +101,8 @@ public struct LabelSummary: Codable, Sendable {
       chartTitle: "Images by answer, the most frequent first",
       bars: classesByFrequency.prefix(Overview.rowsMax).map { name, counts in
         ReportLead.Bar(name: name, count: UInt32(clamping: counts.images))
-      })
+      },
+      table: classes.isEmpty ? nil : classTable)
   }
 
   /// - Parameter out: the name of the output.
@@ -108,23 +111,29 @@ public struct LabelSummary: Codable, Sendable {
       + [costSentence].compactMap(\.self) + caveats
   }
 
+  /// What `comd label` prints last: its verdict, on one screen.
+  ///
   /// - Parameter teacher: is named in the command for a review, unless its URL contains a secret.
   package func text(out: String, teacher: Teacher) -> String {
-    var lines = findings(out: out)
-    if !classes.isEmpty {
-      lines += ["", classTable]
-      lines.append(
-        "The certificate covers the folder as a whole. To certify a class's recall, pass --recall.")
-    }
-    lines += ["", "report: \(runFolder)/report.html", "student: \(student)"]
+    var nextSteps: [String] = []
     if hasHumanTeacher != true {
       let hasSecret = teacher.isEndpoint && !RedactedURL(teacher.model).secrets.isEmpty
       let shownTeacher = hasSecret ? "URL" : shellWord(teacher.model)
-      lines.append(
-        "to review the student's disagreements with the teacher: "
-          + "comd review \(shellWord(runFolder)) --teacher \(shownTeacher)")
+      nextSteps.append(
+        "To see where the student disagrees with the teacher, run "
+          + "`comd review \(shellWord(runFolder)) --teacher \(shownTeacher)`.")
     }
-    return lines.joined(separator: "\n")
+    if !classes.isEmpty, certificates.allSatisfy(\.recall.isEmpty) {
+      nextSteps.append(
+        "The certificate covers the folder as a whole. To certify a class's recall, pass --recall.")
+    }
+    // A certificate that misses its target matters more than the latest one.
+    let decisive = certificates.lastIndex { !$0.isMet } ?? certificates.indices.last
+    let basis = [decisive.map(certificateSentence), costSentence, correctionSentence]
+    let verdict = BriefVerdict(
+      findings: findings(out: out), basis: Set(basis.compactMap(\.self)), nextSteps: nextSteps,
+      usage: ["student: \(student)"], runFolder: runFolder)
+    return verdict.text
   }
 
   private var sourcesText: String {
@@ -146,13 +155,14 @@ public struct LabelSummary: Codable, Sendable {
     var sentences: [String] = []
     let omitted = certificates.count - shown.count
     if omitted > 0 { sentences.append("\(omitted) earlier certificates reach their targets.") }
-    for (index, certificate) in shown {
-      let batch = index == 0 ? "first images" : "added images"
-      let noun = certificates.count == 1 ? "images" : batch
-      let images = "the \(grouped(certificate.images)) \(noun)"
-      sentences.append(certificate.sentence(about: images, isAccuracy: hasHumanTeacher == true))
-    }
-    return sentences
+    return sentences + shown.map { index, _ in certificateSentence(at: index) }
+  }
+
+  private func certificateSentence(at index: Int) -> String {
+    let batch = index == 0 ? "first images" : "added images"
+    let noun = certificates.count == 1 ? "images" : batch
+    let images = "the \(grouped(certificates[index].images)) \(noun)"
+    return certificates[index].sentence(about: images, isAccuracy: hasHumanTeacher == true)
   }
 
   private var costSentence: String? {

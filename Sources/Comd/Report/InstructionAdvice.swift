@@ -6,14 +6,19 @@ import Foundation
 // docs/log/loop.md, and that of the resolution in docs/log/method.md.
 
 extension InstructionVerdict {
-  /// What the learning curve says about more answers, and what to try.
+  /// What the learning curve says about more answers.
+  var trend: String? {
+    if outcome == .worse || outcome == .unmeasured { return nil }
+    return lossCurve?.sentence ?? extrapolation
+  }
+
+  /// What to try, the most useful first.
   var advice: [String] {
-    let trend = [lossCurve?.sentence ?? extrapolation].compactMap(\.self)
     switch outcome {
     case .improved:
       let isOpen = lossCurve.map { $0.trend != .flat } ?? false
-      let more = "To get more, add images and raise --max-teacher-requests, in a new --dir."
-      return trend + (isOpen ? [more] : []) + adviceOnWeakSkills
+      let more = "For more answers, add images and raise --max-teacher-requests, in a new --dir."
+      return (isOpen ? [more] : []) + adviceOnWeakSkills
     case .worse:
       return []
     case .unmeasured:
@@ -22,12 +27,12 @@ extension InstructionVerdict {
           + "teacher that can judge (or `models.judge`)."
       ]
     case .guessing:
-      return trend + [
+      return [
         "Check in report.html that the teacher's answers depend on the image. If they do, try more "
           + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
       ]
     case .uncontrolled, .unchanged:
-      return trend + [
+      return [
         "For a clearer result, add images and raise --max-teacher-requests, which gives more "
           + "training and validation questions. Give that run a new --dir."
       ]

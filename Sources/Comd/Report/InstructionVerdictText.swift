@@ -73,25 +73,45 @@ extension InstructionVerdict {
     }
   }
 
+  /// The outcome, and the measurements that have decided it.
+  var result: [String] { [headline] + measurements }
+
+  /// What else a user should know about the result, the most important first.
+  var qualifications: [String] {
+    [validationSentence] + warnings + skillSentences
+      + [iterationSentence, trend, judgeSentence].compactMap(\.self)
+  }
+
+  private var iterationSentence: String? {
+    guard curve.count > 2 else { return nil }
+    let agreements = curve.dropFirst().map { wholePercent($0.agreement.value) }
+    return "Its agreement after each iteration was \(agreements.joined(separator: ", ")). "
+      + "The student of iteration \(iteration) is saved."
+  }
+
   private var findings: [String] {
+    measurements + skillSentences + [trend].compactMap(\.self) + advice
+  }
+
+  private var measurements: [String] {
     let hasOwnSample = hasJudgedSample && (judgedAnswers ?? 0) >= Self.judgedSampleMin
     let afterIsBound = unmeasuredAnswers != nil && !hasOwnSample
     let beforeIsBound = unmeasuredAnswersBefore != nil && !hasJudgedSample
-    var sentences = [
+    let agreement =
       "Its agreement with the teacher is \(afterIsBound ? "at least " : "")"
-        + "\(percent(overall.after.value)) (95 % interval \(overall.after.range)), against "
-        + "\(beforeIsBound ? "at least " : "")\(percent(overall.before.value)) before fine-tuning."
-    ]
-    sentences += [controlSentence, unmeasuredSentence].compactMap(\.self)
-    if skills.count > 1 {
-      let learned = learnedSkills.map(\.name.printableLine)
-      let worse = skills.filter(\.isWorse).map(\.name.printableLine)
-      if !learned.isEmpty {
-        sentences.append("It has learned: \(learned.joined(separator: ", ")).")
-      }
-      if !worse.isEmpty { sentences.append("It is worse at: \(worse.joined(separator: ", ")).") }
-    }
-    return sentences + advice
+      + "\(percent(overall.after.value)) (95 % interval \(overall.after.range)), against "
+      + "\(beforeIsBound ? "at least " : "")\(percent(overall.before.value)) before fine-tuning."
+    return [agreement, controlSentence, unmeasuredSentence].compactMap(\.self)
+  }
+
+  private var skillSentences: [String] {
+    guard skills.count > 1 else { return [] }
+    let learned = learnedSkills.map(\.name.printableLine)
+    let worse = skills.filter(\.isWorse).map(\.name.printableLine)
+    var sentences: [String] = []
+    if !learned.isEmpty { sentences.append("It has learned: \(learned.joined(separator: ", ")).") }
+    if !worse.isEmpty { sentences.append("It is worse at: \(worse.joined(separator: ", ")).") }
+    return sentences
   }
 
   private var controlSentence: String? {
@@ -114,19 +134,35 @@ extension InstructionVerdict {
       + counts.joined(separator: ", ") + "." + (failures ?? "")
   }
 
+  /// The notes below the tables.
   private var remarks: [String] {
-    let about = images > 0 ? " about \(images) held-out images" : ""
-    let generated =
-      augmentedQuestions > 0 ? " \(augmentedQuestions) of the questions were generated." : ""
-    var sentences = [
-      "The validation set has \(overall.questions) questions\(about)."
-        + generated + " Parentheses give 95 % confidence intervals."
-    ]
+    var sentences = [validationSentence + " Parentheses give 95 % confidence intervals."]
     if overall.control != nil {
       sentences.append(
         "The control is the fine-tuned student with another image. A skill counts as learned if "
           + "both of its gains are above 0.")
     }
+    return sentences + [judgeSentence].compactMap(\.self) + warnings
+  }
+
+  private var validationSentence: String {
+    let about = images > 0 ? " about \(images) held-out images" : ""
+    let generated =
+      augmentedQuestions > 0 ? " \(augmentedQuestions) of the questions were generated." : ""
+    return "The validation set has \(overall.questions) questions\(about)." + generated
+  }
+
+  private var judgeSentence: String? {
+    guard let judgedAnswers, answersWithoutScores == nil else { return nil }
+    let sample = unmeasuredAnswers.map {
+      ", a random sample of the \($0 + judgedAnswers) that need it"
+    }
+    return "The judge compared \(judgedAnswers) of the student's answers with the teacher's"
+      + "\(sample ?? "")."
+  }
+
+  private var warnings: [String] {
+    var sentences: [String] = []
     if unansweredQuestions > 0 {
       let refused = refusedQuestions.map { " The teacher refused \($0) of them." } ?? ""
       let isMany = 10 * (unansweredQuestions - (refusedQuestions ?? 0)) > overall.questions
@@ -139,14 +175,6 @@ extension InstructionVerdict {
       sentences.append(
         "At least \(lookalikes) of the validation images look like training images. If they are "
           + "copies, or frames of one video, expect less agreement on new images.")
-    }
-    if let judgedAnswers, answersWithoutScores == nil {
-      let sample = unmeasuredAnswers.map {
-        ", a random sample of the \($0 + judgedAnswers) that need it"
-      }
-      sentences.append(
-        "The judge compared \(judgedAnswers) of the student's answers with the teacher's"
-          + "\(sample ?? "").")
     }
     return sentences + listRemarks
   }

@@ -1,4 +1,5 @@
 import ComdDomain
+import ComdStore
 import ComdTasks
 
 /// The first screen of a report page: the outcome, a plot and example images.
@@ -67,7 +68,7 @@ extension Verdict {
   }
 }
 
-/// An outcome that a command has stored for the top of the report page, in place of the verdict.
+/// An outcome that a command has stored for the top of the report, in place of the verdict.
 struct ReportLead: Codable {
   struct Bar: Codable {
     var name: String
@@ -80,6 +81,12 @@ struct ReportLead: Codable {
   var findings: [String]
   var chartTitle: String
   var bars: [Bar]
+  /// Plain text, which the terminal shows in place of the chart.
+  var table: String?
+
+  var text: String {
+    ([headline] + findings).joined(separator: "\n") + (table.map { "\n\n\($0)" } ?? "")
+  }
 
   fileprivate var chart: String {
     let most = Double(max(1, bars.map(\.count).max() ?? 0))
@@ -87,5 +94,15 @@ struct ReportLead: Codable {
       ChartRow(name: bar.name, value: Double(bar.count) / most, label: grouped(Int(bar.count)))
     }
     return rowChart(chartTitle, rows)
+  }
+}
+
+extension ReportLead {
+  /// Nil if the run has none, or if the report has been copied without its run.
+  init?(runFolder: String) {
+    guard let lead: ReportLead = try? RunStore(reading: runFolder).value(Self.fact) else {
+      return nil
+    }
+    self = lead
   }
 }

@@ -231,7 +231,7 @@ package func writeReportPage(_ report: RunReport, runFolder: String, toFile path
     RunManifest.self, fromFile: RunFolder(path: runFolder).manifest)
   // A competition has no answers of the last student. The verdict's examples have.
   let examples = CompetitionSection(report) == nil ? (try? exampleSections(run)) ?? "" : ""
-  let lead: ReportLead? = try? RunStore(reading: runFolder).value(ReportLead.fact)
+  let lead = ReportLead(runFolder: runFolder)
   let page = reportPage(report, examples: examples, manifest: manifest, lead: lead) {
     try? run.image($0.hex, edge: 320)
   }

@@ -1,13 +1,15 @@
 import ComdDomain
 import ComdEvaluation
-import ComdLocations
 import ComdRecipes
 import ComdTasks
 import Foundation
 package import ComdStore
 
 /// The tables of a run, as text.
-package func reportText(_ report: RunReport) -> String {
+///
+/// - Parameter runFolder: has the outcome with which the report begins, if a command stored one.
+package func reportText(_ report: RunReport, runFolder: String? = nil) -> String {
+  let lead = runFolder.flatMap(ReportLead.init)
   func text(_ table: Table) -> String? {
     table.rows.isEmpty ? nil : textTable(table.header, table.rows)
   }
@@ -16,7 +18,7 @@ package func reportText(_ report: RunReport) -> String {
     + (report.kernelSet.map { "\nkernels \($0)" } ?? "")
     + (report.torch.map { "\nengine: \($0.summary)" } ?? "")
   var parts: [String?] = [
-    report.verdict?.text, report.instructionVerdict?.text, title,
+    lead?.text, report.verdict?.text, report.instructionVerdict?.text, title,
     firstInstructionsText(report).map { "first instructions: \($0)" },
     pretrainingText(report).map { "pretraining: \($0)" }, text(iterationTable(report)),
     CompetitionSection(report)?.text, truncatedText(report), report.judgeTrial?.summary,
@@ -32,28 +34,6 @@ package func reportText(_ report: RunReport) -> String {
     skippedText(report),
   ]
   return (parts + [studentText(report)]).compactMap(\.self).joined(separator: "\n\n")
-}
-
-/// What a run with instructions prints at its end: its results, without the timings.
-func instructionResultText(_ report: RunReport) -> String {
-  let iterations = iterationTable(report)
-  let noVerdict =
-    textTable(iterations.header, iterations.rows)
-    + "\n\nThere is no verdict, because no fine-tuned student was validated. That takes at "
-    + "least one iteration, and validation questions that the teacher has answered. If it has "
-    + "refused them, a warning says so. Otherwise, see --validation-size (`data.validation_size`)."
-  var parts: [String?] = [report.instructionVerdict?.text ?? noVerdict]
-  parts += report.setsBesideVerdict.map(\.text)
-  parts += (report.faultyWorkers ?? []).map(\.reason)
-  let usage = report.student.map {
-    "student: \($0.path)\n"
-      + "to use it: comd generate --model \(shellWord($0.path)) --image IMAGE --prompt QUESTION"
-      + report.deviceFlag
-  }
-  // The run has just printed its duration, which also includes choosing the resolution.
-  let cost = costText(report, includesDuration: false)
-  parts += [truncatedText(report), skippedText(report), report.torch?.summary, cost, usage]
-  return parts.compactMap(\.self).joined(separator: "\n\n")
 }
 
 private func studentText(_ report: RunReport) -> String? {

@@ -6,7 +6,7 @@ import Foundation
 
 /// One sentence each on a run's training data, accuracy and cost, where available.
 func summary(of report: RunReport) -> [String] {
-  [work(report), result(report), costText(report)].compactMap(\.self)
+  [work(report), benchmarkSentences(report).first, costText(report)].compactMap(\.self)
 }
 
 private func work(_ report: RunReport) -> String? {
@@ -31,20 +31,27 @@ private func work(_ report: RunReport) -> String? {
     + "instructions in \(fineTunings.count) \(noun)\(ending)"
 }
 
-private func result(_ report: RunReport) -> String? {
-  guard
-    let set = report.evaluationRuns.first(where: {
-      $0.student.count > 1 && $0.name != RunReport.validationSet
-    }),
-    let first = set.student.first, let saved = set.saved
-  else { return nil }
+/// One sentence for each benchmark on which the student was evaluated more than once.
+func benchmarkSentences(_ report: RunReport) -> [String] {
+  report.evaluationRuns.filter { $0.name != RunReport.validationSet }.compactMap(accuracySentence)
+}
+
+private func accuracySentence(_ set: RunReport.EvaluationRun) -> String? {
+  guard set.student.count > 1, let first = set.student.first, let saved = set.saved else {
+    return nil
+  }
   let questions = saved.items.map { " (\(grouped($0)) questions)" } ?? ""
   let margin = saved.margin.map { " (± \(percent($0)))" } ?? ""
   let teacher = set.baselines.first { $0.subject == "teacher" }
   let earlier = first.iteration == 0 ? "before fine-tuning" : "after iteration \(first.iteration)"
-  let ending = teacher.map { ", and the teacher scores \(percent($0.accuracy))." } ?? "."
+  let blind = set.baselines.first { $0.subject == "student-blind" }
+  let baselines = [
+    teacher.map { " The teacher scores \(percent($0.accuracy))." },
+    blind.map { " Without images, the untrained student scores \(percent($0.accuracy))." },
+  ]
+  let ending = baselines.compactMap(\.self).joined()
   return "Accuracy on \(set.name)\(questions) is \(percent(saved.accuracy))\(margin); \(earlier) "
-    + "it was \(percent(first.evaluation.accuracy))\(ending)"
+    + "it was \(percent(first.evaluation.accuracy)).\(ending)"
 }
 
 func costText(_ report: RunReport, includesDuration: Bool = true) -> String? {

@@ -22,7 +22,7 @@ extension Verdict {
     return """
       \(overview(lead: lead, image: image).html)
       \(lead == nil ? "" : "<h2>The student alone</h2><p>\(withCode(verdict))</p>")
-      \(changes.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>\(reuse)")
+      \(changes.isEmpty ? "" : "<h2>What to do next</h2><ul>\(changes)</ul>\(reuse)")
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
       \(htmlTable("Precision and recall of each tag, against the teacher", tagTable()))
       \(htmlTable("Accuracy on human labels", accuracyTable))

@@ -3,21 +3,44 @@ import ComdSettings
 package import ComdStore
 import ComdTasks
 
-/// What a run prints when it ends. For a task, that is the verdict in brief, and where the student
-/// and the full report are.
-package func resultText(_ report: RunReport) -> String {
-  guard let verdict = report.verdict else { return instructionResultText(report) }
-  var parts = [verdict.briefText, skippedText(report), report.torch?.summary].compactMap(\.self)
-  if let student = report.student?.path {
-    let folder = student.replacing(/\/?student$/, with: "")
-    parts.append(
-      """
-      for all classes, disagreements and advice: comd report \(shellWord(folder))
-      student: \(student)
-      to use it: comd predict \(shellWord(student)) IMAGES --out answers.jsonl\(report.deviceFlag)
-      """)
+/// What a run prints last: its verdict, on one screen.
+package func resultText(_ report: RunReport, runFolder: String) -> String {
+  guard let verdict = report.verdict else {
+    return briefInstructionVerdict(report, runFolder: runFolder).text
   }
-  return parts.joined(separator: "\n\n")
+  let usage = report.student.map { student in
+    let command = "comd predict \(shellWord(student.path)) IMAGES --out answers.jsonl"
+    return ["student: \(student.path)", "to use it: \(command)\(report.deviceFlag)"]
+  }
+  return verdict.brief(usage: usage ?? [], runFolder: runFolder).text
+}
+
+/// What a run reports before its verdict: what it has skipped, whom it has excluded, and its cost.
+package func closingNotices(_ report: RunReport) -> [String] {
+  let faults = (report.faultyWorkers ?? []).map(\.reason)
+  // The run has just printed its duration, which also includes choosing the resolution.
+  let cost = costText(report, includesDuration: false)
+  return faults
+    + [truncatedText(report), skippedText(report), report.torch?.summary, cost].compactMap(\.self)
+}
+
+private func briefInstructionVerdict(_ report: RunReport, runFolder: String) -> BriefVerdict {
+  let noVerdict =
+    "There is no verdict, because no fine-tuned student was validated. That takes at least one "
+    + "iteration, and validation questions that the teacher has answered. If it has refused them, "
+    + "a warning says so. Otherwise, see --validation-size (`data.validation_size`)."
+  let verdict = report.instructionVerdict
+  let result = verdict?.result ?? [noVerdict]
+  let usage = report.student.map {
+    [
+      "student: \($0.path)",
+      "to use it: comd generate --model \(shellWord($0.path)) --image IMAGE --prompt QUESTION"
+        + report.deviceFlag,
+    ]
+  }
+  return BriefVerdict(
+    findings: result + benchmarkSentences(report) + (verdict?.qualifications ?? []),
+    basis: Set(result), nextSteps: verdict?.advice ?? [], usage: usage ?? [], runFolder: runFolder)
 }
 
 // The layout of a verdict in the terminal. `VerdictWording` has its sentences.
@@ -25,30 +48,30 @@ package func resultText(_ report: RunReport) -> String {
 extension Verdict {
   /// More classes than this are listed only in the report page.
   static let rowsMax = 20
-  /// The pieces of advice at the end of a run.
-  private static let briefAdviceMax = 2
 
-  /// The outcome, what it rests on, the speeds, and what to do next. It fits on a screen.
-  var briefText: String {
-    let warnings = [slownessSentence].compactMap(\.self) + details.notes
-    return layout(adviceMax: Self.briefAdviceMax, tables: [speedTable], remarks: warnings)
+  func brief(usage: [String], runFolder: String) -> BriefVerdict {
+    let speeds = [slownessSentence, speedSentence].compactMap(\.self)
+    // A fallback is the quickest remedy, but a student that is good enough needs none.
+    let fallback = wording.fallback.isEmpty ? [] : [wording.fallback.joined(separator: " ")]
+    return BriefVerdict(
+      findings: [wording.headline] + wording.evidence + details.notes + speeds,
+      basis: Set(wording.basis),
+      nextSteps: outcome == .goodEnough ? adviceSentences + fallback : fallback + adviceSentences,
+      footnote: advice.isEmpty ? nil : reuseSentence, usage: usage, runFolder: runFolder)
   }
 
+  /// The whole verdict, as `comd report` prints it.
   var text: String {
+    var parts = [([wording.headline] + wording.reasons).joined(separator: "\n")]
+    if !advice.isEmpty {
+      let changes = adviceSentences.map { "- " + $0 }
+      let lines = ["What to do next:"] + changes + [reuseSentence].compactMap(\.self)
+      parts.append(lines.joined(separator: "\n"))
+    }
     let tables = [
       agreementTable(rowsMax: Self.rowsMax), tagTable(rowsMax: Self.rowsMax), accuracyTable,
       confusionTable, disagreementTable, trialTable, inputTable, speedTable,
     ]
-    return layout(adviceMax: .max, tables: tables, remarks: remarks)
-  }
-
-  private func layout(adviceMax: Int, tables: [Table], remarks: [String]) -> String {
-    var parts = [([wording.headline] + wording.reasons).joined(separator: "\n")]
-    let changes = adviceSentences.prefix(adviceMax).map { "- " + $0 }
-    if !changes.isEmpty {
-      let lines = ["What to change:"] + changes + [reuseSentence].compactMap(\.self)
-      parts.append(lines.joined(separator: "\n"))
-    }
     for table in tables where !table.rows.isEmpty {
       parts.append(textTable(table.header, table.rows))
     }
@@ -94,6 +117,12 @@ extension Verdict {
     else { return nil }
     let cost = teacher.isEndpoint ? "requests" : "compute"
     return "The student pays back this run's \(cost) after \(grouped(breakEvenImages)) predictions."
+  }
+
+  private var speedSentence: String? {
+    guard let student = details.student?.imagesPerSecond else { return nil }
+    let teacher = details.teacher?.imagesPerSecond.map { ", and the teacher \(short($0))" }
+    return "The student answers \(short(student)) images/s per worker\(teacher ?? "")."
   }
 
   /// A slow student is not worth improving, so its speed matters whatever the outcome.

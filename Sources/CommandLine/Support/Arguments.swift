@@ -55,6 +55,13 @@ package struct FactOptions: ParsableArguments {
   func show(_ value: some Encodable, or text: @autoclosure () -> String) throws {
     if json { try printJSON(value) } else { printFact(text()) }
   }
+
+  /// Prints a run's last notices to standard error, and then its verdict to standard output.
+  func showVerdict(of report: RunReport, runFolder: String) throws {
+    if json { return try printJSON(report) }
+    for notice in closingNotices(report) { log("comd: " + notice) }
+    printFact(resultText(report, runFolder: runFolder))
+  }
 }
 
 /// Options for commands that operate on an existing run.

@@ -11,7 +11,10 @@ package let terminal = makeReporter(log: nil, isVerbose: true)
 /// The option of the commands that run a coordinator and its workers.
 struct Verbosity: ParsableArguments {
   @Flag(
-    help: "Also show the workers and the coordinator's log, which is kept in RUN/coordinator.log.")
+    help: """
+      Also show the workers and the coordinator's log, which is kept in RUN/coordinator.log. \
+      `comd run` then ends with the full report.
+      """)
   var verbose = false
 
   /// A level or a format for the log in the environment implies `--verbose`.

@@ -26,7 +26,7 @@ enum RunEntries {
   /// Patterns for what is created before the run, by `comd init` or from its options, or after it,
   /// by `comd label` and `comd review`.
   private static let ofOtherCommands = [
-    "keys", "cluster.yaml", "questions.json", "shrunk-*", "schema-*", "label", "review.csv",
+    "keys", "cluster.yaml", "questions.json", "schema-*", "label", "review.csv",
     "review-labels.jsonl",
   ]
 
@@ -45,7 +45,7 @@ enum RunEntries {
   ]
 
   /// Patterns for the folders whose files may have hard links, because they are only ever replaced.
-  private static let modelFolders = ["student", "students", "shrunk-*"]
+  private static let modelFolders = ["student", "students"]
 
   /// Whether a backup includes this top-level entry. The Python module writes `dataset`.
   static func isBackedUp(_ name: String) -> Bool {

@@ -11,7 +11,7 @@ public struct Choices: Hashable, Sendable {
   public static let countRange = 2...1_000
 
   /// The exponent of the prior. It is below 1 because a full correction favors the rarest words too
-  /// much (see docs/reference/predict.md).
+  /// much (see docs/log/method.md).
   static let priorStrength = 0.8
   /// A model that gives a class this probability is not corrected.
   static let certainty = 0.9

@@ -38,6 +38,6 @@ struct Coordinate: AsyncParsableCommand {
     let result = try await withDashboard(of: run, allowsOtherPort: false) {
       try await run.coordinate(keys: keys) { notifySystemd("READY=1") }
     }
-    try facts.show(result.report, or: resultText(result.report))
+    try facts.showVerdict(of: result.report, runFolder: folder)
   }
 }

@@ -40,7 +40,7 @@ struct Report: ParsableCommand {
     if facts.json {
       try printJSON(report)
     } else {
-      printFact(reportText(report))
+      printFact(reportText(report, runFolder: folder))
       if let student = report.student, !FileManager.default.fileExists(atPath: student.path) {
         printFact(
           "that folder does not exist until the run ends; see also `comd export --help`")

@@ -79,8 +79,8 @@ struct RunCommand: AsyncParsableCommand {
     let result = try await withDashboard(of: run, allowsOtherPort: true) {
       try await run.start(.processes(workers), threads: threads)
     }
-    let report = result.report
-    try facts.show(report, or: verbosity.verbose ? reportText(report) : resultText(report))
+    if verbosity.verbose { return try facts.show(result.report, or: reportText(result.report)) }
+    try facts.showVerdict(of: result.report, runFolder: folder)
   }
 }
 

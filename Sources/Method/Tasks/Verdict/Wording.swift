@@ -33,18 +33,31 @@ public struct VerdictWording: Sendable {
     }
   }
 
+  /// The `evidence`, and what a fallback would cost.
+  public var reasons: [String] { evidence + fallback }
+
   /// What the outcome rests on, and what limits it.
-  public var reasons: [String] {
+  public var evidence: [String] {
     guard measured.hasValidationSet else {
       return (verdict.restsOnReview ? [] : [Self.noValidationSet]) + review + doubts + cautions
     }
     guard verdict.restsOnReview else {
-      return agreement + reservations + cautions + review + accuracy + moreImages + fallback
+      return agreement + reservations + cautions + review + accuracy + moreImages
     }
     return review + doubts + cautions + [
       "A loss of up to \(allowedLoss) counts as good enough.",
       "The two agree on \(measured.agreement.student.text) of the validation images.",
     ]
+  }
+
+  /// The sentences of `evidence` without which the outcome would mislead: the measurement that has
+  /// decided it, the first doubt, and the corrections of the teacher's answers.
+  public var basis: [String] {
+    let decisive = measured.restsOnLabels ? accuracy.first : comparisonWithTarget
+    let measurement =
+      verdict.restsOnReview ? review : [agreement.first, decisive].compactMap(\.self)
+    let corrections = verdict.details.corrections.map { sentences(about: .corrections($0)) }
+    return measurement + [doubts.first].compactMap(\.self) + (corrections ?? [])
   }
 
   /// The sentences for a model card, which has the figures in a table.
@@ -144,7 +157,8 @@ public struct VerdictWording: Sendable {
   }
 
   /// The cost of a fallback at `assessedFallbackAgreement`, and at the target if that is cheaper.
-  private var fallback: [String] {
+  public var fallback: [String] {
+    guard measured.hasValidationSet, !verdict.restsOnReview else { return [] }
     let assessed = measured.assessedFallbackAgreement
     let share = measured.fallbackShare.flatMap { $0 > 0 ? $0 : nil }
     if hasHumanTeacher {
@@ -383,12 +397,18 @@ extension Verdict.Proportion {
   }
 }
 
-/// A class's name is cut off after this many characters, and a list after this many names.
+/// A class's name is cut off after this many characters.
 private let nameLengthMax = 60
-private let namesMax = 20
+/// A list ends with the name that reaches this many characters, so that its sentence stays short.
+private let listLength = 120
 
 private func listed(_ names: [String]) -> String {
-  names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? ", …" : "")
+  var list = ""
+  for (index, name) in names.enumerated() {
+    if list.count >= listLength { return list + ", and \(names.count - index) more" }
+    list += (index == 0 ? "" : ", ") + name
+  }
+  return list
 }
 
 private func percent(_ fraction: Double) -> String { String(format: "%.1f %%", 100 * fraction) }
