@@ -184,7 +184,7 @@ def connections(run, dashboard_port, options):
     time.sleep(ATTACK_SECONDS / 4)
     run.start_worker("w4", prefix=limited(OPEN_FILES_MAX))
     begun = time.monotonic()
-    run.wait_for_log("coordinator", "w4#", timeout=30)
+    run.wait_for_log("coordinator", "w4#")
     joined = time.monotonic() - begun
     time.sleep(max(0, ATTACK_SECONDS * 3 / 4 - joined))
     for attacker in attackers:

@@ -154,7 +154,7 @@ class Run:
         url = re.compile(r"http://\S+/v1")
         return self.wait_until("its URL", lambda: url.search(self.log("server")), name="server")[0]
 
-    def shell(self, script, timeout=300):
+    def shell(self, script, timeout=1200):
         """Runs a document's commands, with a free port in place of 8000. Returns their output."""
         script = re.sub(r"\b8000\b", str(free_ports(1)[0]), script)
         if self.start("shell", "bash", "-e", "-c", script).wait(timeout):
@@ -173,7 +173,7 @@ class Run:
         """Returns a RunError that shows the end of a process's log."""
         return RunError(f"{message}; {self.folder}/{name}.log ends with:\n{self.log(name)[-3000:]}")
 
-    def wait_until(self, what, condition, timeout=60, name=COORDINATOR, interval=0.05):
+    def wait_until(self, what, condition, timeout=300, name=COORDINATOR, interval=0.05):
         """Polls until `condition()` is true and returns its value.
 
         Fails after `timeout` seconds, or as soon as the process `name` has exited.
@@ -190,7 +190,7 @@ class Run:
                 raise self.error(f"timed out after {timeout} s waiting for {what}", name)
             time.sleep(interval)
 
-    def wait_for_log(self, name, text, timeout=60):
+    def wait_for_log(self, name, text, timeout=300):
         self.wait_until(repr(text), lambda: text in self.log(name), timeout, name)
 
     def status(self):

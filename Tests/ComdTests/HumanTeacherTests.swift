@@ -21,7 +21,7 @@ extension HumanTeacher {
   }
 }
 
-@Suite("A human teacher", .timeLimit(.minutes(5)))
+@Suite("A human teacher", .timeLimit(.minutes(20)))
 struct HumanTeacherTests {
   private let folder: TemporaryFolder
   private let store: RunStore

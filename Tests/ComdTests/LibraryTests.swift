@@ -30,7 +30,7 @@ private struct HostState: Equatable {
   }
 }
 
-@Suite("The library", .timeLimit(.minutes(10)))
+@Suite("The library", .timeLimit(.minutes(20)))
 struct LibraryTests {
   private let folder: TemporaryFolder
   private var options: RunOptions

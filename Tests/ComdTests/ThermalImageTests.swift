@@ -9,7 +9,7 @@ import Testing
 @testable import Comd
 
 /// The upper 8 bits of these images are all equal. Only their temperature tells the classes apart.
-@Suite("A task with thermal images", .timeLimit(.minutes(5)))
+@Suite("A task with thermal images", .timeLimit(.minutes(20)))
 final class ThermalImageTests: Sendable {
   private static let models = repository.appending(path: "Models/shapes").path
   private static let (cold, warm) = (29_450, 29_600)

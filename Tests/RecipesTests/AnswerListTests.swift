@@ -54,7 +54,7 @@ extension MemoryRun {
   }
 }
 
-@Suite("A teacher that gives many answers in a reply", .timeLimit(.minutes(5)))
+@Suite("A teacher that gives many answers in a reply", .timeLimit(.minutes(20)))
 struct AnswerListTests {
   private func makeRun(
     _ teacher: Teacher = Teacher(), images: Int = 120, perImage: Int = 1, limit: Int = 200,

@@ -121,7 +121,7 @@ struct FewInstructionsTests {
   }
 }
 
-@Suite("A limit on requests", .timeLimit(.minutes(5)))
+@Suite("A limit on requests", .timeLimit(.minutes(20)))
 struct RequestLimitTests {
   @Test(
     "covers teacher, judge and augmentor together, and is mostly used",

@@ -21,7 +21,7 @@ extension Outcome {
   fileprivate var competitions: [RunReport.Competition] { iterations.compactMap(\.competition) }
 }
 
-@Suite("A run with more instructions than requests", .timeLimit(.minutes(5)))
+@Suite("A run with more instructions than requests", .timeLimit(.minutes(20)))
 struct InstructionSelectionRunTests {
   /// Each of three iterations takes 16 of 100 instructions, of which 2 stay random. The higher an
   /// instruction's number, the less certain the student is. It is wrong on the odd ones.

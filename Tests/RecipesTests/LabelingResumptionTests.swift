@@ -6,7 +6,7 @@ import Testing
 
 @testable import ComdRecipes
 
-@Suite("A finished labeling", .timeLimit(.minutes(5)))
+@Suite("A finished labeling", .timeLimit(.minutes(20)))
 struct LabelingResumptionTests {
   /// Labels 250 images, then at a higher target, and then with 110 more images.
   private func threeCalls(killedAfter writes: Int) async throws -> (MemoryRun, [Outcome]) {

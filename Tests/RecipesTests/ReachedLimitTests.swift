@@ -17,7 +17,7 @@ extension MemoryRun {
   fileprivate func hasSaid(_ text: String) -> Bool { said.lines.contains { $0.contains(text) } }
 }
 
-@Suite("A run that reaches its limit", .timeLimit(.minutes(5)))
+@Suite("A run that reaches its limit", .timeLimit(.minutes(20)))
 struct ReachedLimitTests {
   @Test(
     "finishes with a student wherever that happens, or else resumes as if it had not stopped",

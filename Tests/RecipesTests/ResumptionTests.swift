@@ -158,7 +158,7 @@ extension History.Events {
   }
 }
 
-@Suite("A recipe", .timeLimit(.minutes(5)))
+@Suite("A recipe", .timeLimit(.minutes(20)))
 struct ResumptionTests {
   @Test("does not depend on the order of results or on the window", arguments: Scenario.allCases)
   func order(scenario: Scenario) async throws {

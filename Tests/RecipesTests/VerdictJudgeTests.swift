@@ -6,7 +6,7 @@ import ComdSettings
 import ComdTasks
 import Testing
 
-@Suite("The verdict on long answers", .timeLimit(.minutes(5)))
+@Suite("The verdict on long answers", .timeLimit(.minutes(20)))
 struct VerdictJudgeTests {
   private static let limit = 600
 

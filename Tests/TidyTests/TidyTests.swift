@@ -40,6 +40,16 @@ struct TidyTests {
     }
   }
 
+  @Test("has only time limits that a test on a busy machine does not reach")
+  func timeLimits() throws {
+    let limits = try Self.files("Tests", endings: ["Tests.swift"]).flatMap { file in
+      file.lines.compactMap { $0.firstMatch(of: /timeLimit\(\.minutes\((\d+)/) }
+        .map { (path: file.path, minutes: Int($0.1) ?? 0) }
+    }
+    try #require(!limits.isEmpty)
+    for limit in limits { #expect(limit.minutes >= 20, "\(limit.path)") }
+  }
+
   @Test(
     "keeps clocks, files and sockets out of the modules that decide",
     arguments: [

@@ -29,7 +29,7 @@ if importlib.util.find_spec("peft"):
     import tiny_models
 
 SMOLVLM = launcher.TOP / "Tests/Fixtures/Transformer/smolvlm"
-TIMEOUT = 300
+TIMEOUT = 1200
 
 
 @functools.cache

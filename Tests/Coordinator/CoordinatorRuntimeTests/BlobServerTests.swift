@@ -91,7 +91,7 @@ private struct Uploader {
   }
 }
 
-@Suite("Workers that upload the same blob", .timeLimit(.minutes(5)))
+@Suite("Workers that upload the same blob", .timeLimit(.minutes(20)))
 struct BlobServerTests {
   private let bytes = Array("abcdef".utf8)
   private var blob: Digest { Digest(hashing: bytes) }
@@ -121,7 +121,7 @@ struct BlobServerTests {
   }
 }
 
-@Suite("A worker's upload", .timeLimit(.minutes(5)))
+@Suite("A worker's upload", .timeLimit(.minutes(20)))
 struct BlobUploadTests {
   private let bytes: [UInt8]
   private let blob: Digest
@@ -207,7 +207,7 @@ struct BlobUploadTests {
   }
 }
 
-@Suite("A worker that requests blobs", .timeLimit(.minutes(5)))
+@Suite("A worker that requests blobs", .timeLimit(.minutes(20)))
 struct BlobWaitingTests {
   @Test("without reading the replies does not block other workers")
   func slow() async throws {

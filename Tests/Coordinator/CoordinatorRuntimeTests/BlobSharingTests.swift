@@ -106,7 +106,7 @@ private func run(
   }
 }
 
-@Suite("A blob that many workers fetch", .timeLimit(.minutes(5)))
+@Suite("A blob that many workers fetch", .timeLimit(.minutes(20)))
 struct BlobSharingTests {
   @Test("reaches all of them, whether empty, small or large", arguments: [0, 1, 77, 5_000_011])
   func all(bytes: Int) async throws {

@@ -13,7 +13,7 @@ import ComdWireFormat
 
 @testable import ComdCoordinatorRuntime
 
-@Suite("Predictions on a cluster", .timeLimit(.minutes(5)))
+@Suite("Predictions on a cluster", .timeLimit(.minutes(20)))
 struct ClusterBackendTests {
   /// Submits requests with these prompts to a coordinator with two scripted workers.
   ///

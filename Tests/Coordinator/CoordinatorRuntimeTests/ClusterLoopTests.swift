@@ -107,7 +107,7 @@ private let heartbeat = WorkerMessage.heartbeat(
   Heartbeat(
     sequence: 1, holding: [], credit: 4, busyMilliseconds: 0, training: nil, trainingStatus: nil))
 
-@Suite("The coordinator's loop", .timeLimit(.minutes(5)))
+@Suite("The coordinator's loop", .timeLimit(.minutes(20)))
 struct ClusterLoopTests {
   private let worker = WorkerID(name: "w1", incarnation: 5)
   /// Only the test sends this, so it arrives after everything that the loop sent earlier.

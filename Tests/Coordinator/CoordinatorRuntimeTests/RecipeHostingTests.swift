@@ -113,7 +113,7 @@ private final class Host: Sendable {
   }
 }
 
-@Suite("The coordinator's loop, as a recipe's cluster,", .timeLimit(.minutes(5)))
+@Suite("The coordinator's loop, as a recipe's cluster,", .timeLimit(.minutes(20)))
 struct RecipeHostingTests {
   private struct Broken: Error {}
 

@@ -8,7 +8,7 @@ import Testing
 
 @testable import ComdDashboard
 
-@Suite("The dashboard", .timeLimit(.minutes(5)))
+@Suite("The dashboard", .timeLimit(.minutes(20)))
 final class StatusServerTests {
   private let folder = NSTemporaryDirectory() + "page-\(UUID())"
   private let performed = Performed()

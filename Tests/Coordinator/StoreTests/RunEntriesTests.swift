@@ -6,7 +6,7 @@ import Testing
 
 @testable import ComdStore
 
-@Suite("Someone else's run folder", .timeLimit(.minutes(5)))
+@Suite("Someone else's run folder", .timeLimit(.minutes(20)))
 struct RunEntriesTests {
   private let folder: TemporaryFolder
   private var run: String { folder.path("run") }

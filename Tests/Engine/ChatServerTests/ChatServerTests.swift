@@ -14,7 +14,7 @@ import ComdTransformer
 
 @testable import ComdChatServer
 
-@Suite("A chat server", .timeLimit(.minutes(5)))
+@Suite("A chat server", .timeLimit(.minutes(20)))
 struct ChatServerTests {
   /// Serves a model with ChatML; by default, the teacher of a tiny cluster.
   private func serving(

@@ -130,7 +130,7 @@ struct ReplyTextTests {
   }
 }
 
-@Suite("The preparation of a request", .timeLimit(.minutes(5)))
+@Suite("The preparation of a request", .timeLimit(.minutes(20)))
 struct PreparationTests {
   @Test("does not delay small requests, and ends when its client disconnects")
   func busy() async throws {

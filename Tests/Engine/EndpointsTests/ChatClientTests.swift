@@ -27,7 +27,7 @@ private let compressed = Data(
     JkVSyzBA7RxskaIca0YvTA2LcoK6mHq+Vcp8J12VT6R2OpoNhi7UyPTzvtYXPPE1KXwAAAA=
     """)!
 
-@Suite("A client of an OpenAI-compatible endpoint", .timeLimit(.minutes(5)))
+@Suite("A client of an OpenAI-compatible endpoint", .timeLimit(.minutes(20)))
 struct ChatClientTests {
   @Test("sends the messages, the sampling parameters and extra_body")
   func request() async throws {

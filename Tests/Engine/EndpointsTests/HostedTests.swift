@@ -6,7 +6,7 @@ import Testing
 
 @testable import ComdEndpoints
 
-@Suite("A hosted model", .timeLimit(.minutes(5)))
+@Suite("A hosted model", .timeLimit(.minutes(20)))
 struct HostedTests {
   private let tally = Tally()
   private let classes = ReplyForm.classification(["glass", "paper"], lead: "")

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ComdEndpoints
 
-@Suite("The logprobs of an endpoint", .timeLimit(.minutes(5)))
+@Suite("The logprobs of an endpoint", .timeLimit(.minutes(20)))
 struct LogprobRequestTests {
   private static let answer = completion(
     "3", further: #", "logprobs": {"content": [{"token": "3", "logprob": -0.5}]}"#)

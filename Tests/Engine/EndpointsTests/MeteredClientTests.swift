@@ -5,7 +5,7 @@ import ComdLocks
 import TestSupport
 import Testing
 
-@Suite("A client behind a ledger", .timeLimit(.minutes(5)))
+@Suite("A client behind a ledger", .timeLimit(.minutes(20)))
 struct MeteredClientTests {
   private let question = GenerationRequest(
     model: digest(1), prompt: Prompt([.special("user"), .text("how many?")]),

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ComdEndpoints
 
-@Suite("A task at an endpoint", .timeLimit(.minutes(5)))
+@Suite("A task at an endpoint", .timeLimit(.minutes(20)))
 struct TypedReplyTests {
   private let classes = ReplyForm.classification(["glass", "gas pump", "paper"], lead: "")
 

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 import ComdTransformer
 
-@Suite("A classifier's backend", .timeLimit(.minutes(5)))
+@Suite("A classifier's backend", .timeLimit(.minutes(20)))
 struct ClassifierBackendTests {
   private let config: ClassifierConfig
   private let model: Model

@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 import ComdTransformer
 
-@Suite("A model in this process", .timeLimit(.minutes(5)))
+@Suite("A model in this process", .timeLimit(.minutes(20)))
 final class LocalBackendTests: Sendable {
   private let cluster: TinyCluster
   private let image: InputImage

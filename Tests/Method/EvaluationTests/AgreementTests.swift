@@ -85,7 +85,7 @@ struct AgreementTests {
     #expect(ReferenceAnswer(reply, to: "Which color?")?.text == expected)
   }
 
-  @Test("is computed for any text", .timeLimit(.minutes(5)))
+  @Test("is computed for any text", .timeLimit(.minutes(20)))
   func randomTexts() throws {
     let pairs = try LabeledPair.read("development.tsv")
     let words = pairs.flatMap { ($0.question + " " + $0.reference).split(separator: " ") }

@@ -5,7 +5,7 @@ import Testing
 @testable import ComdHTTP
 
 /// All of these tests use real sockets.
-@Suite("An HTTP server", .timeLimit(.minutes(5)))
+@Suite("An HTTP server", .timeLimit(.minutes(20)))
 struct HTTPServerTests {
   private func serving(
     _ rules: HTTPRules = HTTPRules(bodyBytesMax: 1 << 20),

@@ -2,7 +2,7 @@ import Testing
 
 @testable import ComdTransport
 
-@Suite("Queues of connections", .timeLimit(.minutes(5)))
+@Suite("Queues of connections", .timeLimit(.minutes(20)))
 struct ConnectionQueueTests {
   private let slow = ConnectionID(routing: [1])
   private let quick = ConnectionID(routing: [2])

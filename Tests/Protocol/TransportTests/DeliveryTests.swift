@@ -2,7 +2,7 @@ import Testing
 
 @testable import ComdTransport
 
-@Suite("Messages", .timeLimit(.minutes(5)))
+@Suite("Messages", .timeLimit(.minutes(20)))
 struct DeliveryTests {
   @Test("all arrive in order: 100,000 messages through queues of 100")
   func noneLost() async throws {
@@ -162,7 +162,7 @@ struct DeliveryTests {
 /// Large enough that a few of these frames overflow all queues and buffers.
 private let narrowing = Frame([UInt8](repeating: 7, count: 1 << 20))
 
-@Suite("A connection", .timeLimit(.minutes(5)))
+@Suite("A connection", .timeLimit(.minutes(20)))
 struct ConnectionTests {
   @Test("that closes is reported once, after its last message")
   func closed() async throws {

@@ -56,7 +56,7 @@ extension MeshMessage {
   fileprivate var bytes: [UInt8]? { payload.map { unsafe Array($0.bytes) } }
 }
 
-@Suite("A mesh", .timeLimit(.minutes(5)))
+@Suite("A mesh", .timeLimit(.minutes(20)))
 struct MeshTests {
   @Test("delivers messages to the named member, complete and in order")
   func delivery() async throws {

@@ -1,7 +1,7 @@
 import Testing
 import ComdTransport
 
-@Suite("A peer", .timeLimit(.minutes(5)))
+@Suite("A peer", .timeLimit(.minutes(20)))
 struct SecurityTests {
   @Test("is identified by its key, not by the name it claims")
   func named() async throws {

@@ -46,7 +46,7 @@ private func run(_ cluster: TinyCluster, budget: Double) async throws {
   _ = try await coordinator.run(onListening: { _, _ in })
 }
 
-@Suite("A run whose teacher is an endpoint", .timeLimit(.minutes(5)))
+@Suite("A run whose teacher is an endpoint", .timeLimit(.minutes(20)))
 struct ServedTeacherTests {
   @Test("stops at the budget, and resumes with a higher one without repeating requests")
   func budget() async throws {

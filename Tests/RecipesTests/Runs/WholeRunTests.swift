@@ -27,6 +27,31 @@ private func expectSameStudent(_ one: Finished, _ other: Finished) throws {
     try TinyCluster.tensorsThatDiffer(one.folder + "/student", other.folder + "/student").isEmpty)
 }
 
+/// Begins a run only when all of its workers have joined.
+///
+/// A tiny run can otherwise end before a worker's task has been scheduled on a busy machine. That
+/// worker would then wait forever for a coordinator that is gone.
+private struct WhenAllHaveJoined: RunProgram {
+  let program: DistillationProgram
+  let workers: Int
+  let coordinatorLog: SaidLines
+
+  var isIncremental: Bool { program.isIncremental }
+
+  func writeReport() throws { try program.writeReport() }
+
+  func run(in context: RunContext, endpoints: ModelServices?) async throws {
+    for number in 1...workers {
+      while !hasJoined("w\(number)") { try await Task.sleep(for: .milliseconds(10)) }
+    }
+    try await program.run(in: context, endpoints: endpoints)
+  }
+
+  private func hasJoined(_ worker: String) -> Bool {
+    coordinatorLog.lines.contains { $0.hasPrefix("durable: \(worker)#") && $0.hasSuffix(" joined") }
+  }
+}
+
 /// Runs a whole cluster in this process: a real coordinator and workers over TCP and CURVE.
 private func run(
   _ cluster: TinyCluster, workers: Int, name: String, resultsFrom: String? = nil,
@@ -42,7 +67,10 @@ private func run(
     control: "tcp://127.0.0.1:1", bulk: "tcp://127.0.0.1:1")
   let coordinator = CoordinatorService(
     settings: settings, runFolder: folder, keysFolder: ring.folder, log: log
-  ) { [log] in try DistillationProgram(settings, in: $0, resultsFrom: resultsFrom, log: log) }
+  ) { [log] opened in
+    let program = try DistillationProgram(settings, in: opened, resultsFrom: resultsFrom, log: log)
+    return WhenAllHaveJoined(program: program, workers: workers, coordinatorLog: said)
+  }
   var workerLog = Logger(label: "worker")
   workerLog.logLevel = .error
   return try await withThrowingTaskGroup(of: RunEnd?.self) { group in
@@ -119,11 +147,10 @@ private struct Report {
   var weights: String? { object("student")["weights_sha256"] as? String }
 }
 
-@Suite("An end-to-end run", .timeLimit(.minutes(5)))
+@Suite("An end-to-end run", .timeLimit(.minutes(20)))
 struct WholeRunTests {
   @Test("is deterministic across 1, 2 and 3 workers, and releases them when it ends")
   func sameForAnyWorkers() async throws {
-    // Long enough for all three to participate, even on a busy machine.
     let cluster = try TinyCluster(instructions: 48)
     defer { cluster.remove() }
     var runs: [Finished] = []

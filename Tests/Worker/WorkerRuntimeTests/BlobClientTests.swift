@@ -28,7 +28,7 @@ extension MessageServer {
   }
 }
 
-@Suite("A blob that is uploaded", .timeLimit(.minutes(5)))
+@Suite("A blob that is uploaded", .timeLimit(.minutes(20)))
 struct BlobClientTests {
   @Test("is offered again after a reconnect; the next upload waits until it is stored or refused")
   func inTurn() async throws {
@@ -81,7 +81,7 @@ struct BlobClientTests {
   }
 }
 
-@Suite("A blob that is fetched", .timeLimit(.minutes(5)))
+@Suite("A blob that is fetched", .timeLimit(.minutes(20)))
 struct BlobFetchTests {
   @Test("is requested from peers announced before, with or after the coordinator's reply")
   func told() async throws {

@@ -2,7 +2,7 @@ import ComdExecutors
 import Foundation
 import Testing
 
-@Suite("A child process", .timeLimit(.minutes(5)))
+@Suite("A child process", .timeLimit(.minutes(20)))
 struct ChildProcessTests {
   @Test("reports its exit code to all callers, also after it has exited")
   func exitCode() async throws {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ComdWorkerRuntime
 
-@Suite("An external command", .timeLimit(.minutes(5)))
+@Suite("An external command", .timeLimit(.minutes(20)))
 struct ExternalCommandTests {
   private let folder: TemporaryFolder
 

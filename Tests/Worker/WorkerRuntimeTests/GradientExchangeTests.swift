@@ -97,7 +97,7 @@ private final class Party: Sendable {
   }
 }
 
-@Suite("Summing a step's gradients", .timeLimit(.minutes(5)))
+@Suite("Summing a step's gradients", .timeLimit(.minutes(20)))
 struct StepExchangeTests {
   /// A gradient per virtual rank, with magnitudes so different that the order of additions matters.
   static func leaves(_ ranks: Int, count: Int, random: inout SeededRandom) -> [[Float]] {
@@ -175,7 +175,7 @@ struct StepExchangeTests {
   }
 }
 
-@Suite("A member's checkpoint snapshot", .timeLimit(.minutes(5)))
+@Suite("A member's checkpoint snapshot", .timeLimit(.minutes(20)))
 struct MemberCheckpointTests {
   private let party: Party
   private let weights = FloatBuffer([Float](repeating: 1, count: 40))

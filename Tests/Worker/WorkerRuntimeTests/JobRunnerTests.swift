@@ -283,7 +283,7 @@ struct ModelLibraryTests {
   }
 }
 
-@Suite("A worker's models", .timeLimit(.minutes(5)))
+@Suite("A worker's models", .timeLimit(.minutes(20)))
 struct ModelsInUseTests {
   @Test("stay on disk while in use, whatever else is fetched, and are evicted afterwards")
   func inUse() async throws {

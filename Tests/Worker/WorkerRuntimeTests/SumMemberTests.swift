@@ -5,7 +5,7 @@ import Testing
 
 @testable import ComdWorkerRuntime
 
-@Suite("An all-reduce without training", .timeLimit(.minutes(5)))
+@Suite("An all-reduce without training", .timeLimit(.minutes(20)))
 struct SumMemberTests {
   @Test(
     "is exact at every member, in every round",

@@ -2,7 +2,7 @@ import ComdExecutors
 import Foundation
 import Testing
 
-@Suite("A signal", .timeLimit(.minutes(5)))
+@Suite("A signal", .timeLimit(.minutes(20)))
 struct SignalTests {
   @Test("can be waited for again after a wait was cancelled")
   func cancelled() async {
@@ -34,7 +34,7 @@ struct SignalTests {
   }
 }
 
-@Suite("A thread signal", .timeLimit(.minutes(5)))
+@Suite("A thread signal", .timeLimit(.minutes(20)))
 struct BellTests {
   @Test("wakes a waiter, or lets the next wait return if there is none")
   func rung() {

@@ -5,7 +5,7 @@ import ComdTransport
 
 @testable import ComdWorkerRuntime
 
-@Suite("A worker", .timeLimit(.minutes(5)))
+@Suite("A worker", .timeLimit(.minutes(20)))
 struct WorkerServiceTests {
   @Test("without a coordinator times out, and reports the address it tried")
   func noCoordinator() async throws {
