@@ -19,11 +19,11 @@ TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath 
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
-	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install \
+	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install test-fresh-clone \
 	site references llama-cpp ollama transformers kubernetes tensorboard arm64 pure-wheel
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 packages: ## install missing Debian packages
 	@scripts/packages.sh
@@ -88,6 +88,8 @@ lint: $(VENV)-lint/ready ## check the formatting of Swift and Python, and lint b
 	$(RUFF) format --check
 	$(RUFF) check
 	$(VENV)-lint/bin/mypy --strict --ignore-missing-imports --cache-dir .build/mypy python/comd
+	@if command -v actionlint >/dev/null; then actionlint; \
+		else echo "actionlint is not installed, so the workflows are not checked"; fi
 
 format: $(VENV)-lint/ready ## format the Swift and Python sources
 	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict Examples/extending
@@ -148,10 +150,12 @@ arm64: build test-tools ## cross-compile comd, and compare it under QEMU with th
 client: build ## test `comd serve` with the `openai` client from $COMD_PYTHON
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
 
-dashboard: build ## test the dashboard, `comd review` and `--teacher human` in a browser
-	@scripts/dashboard.py --comd $(COMD)
-	@scripts/review.py --comd $(COMD)
-	@scripts/human_teacher.py --comd $(COMD)
+dashboard: build $(VENV)-browser/ready ## test the dashboard, `comd review` and `--teacher human` in a browser
+	@scripts/packages.sh chromium fonts-dejavu-core
+	$(VENV)-browser/bin/python scripts/dashboard.py
+	$(VENV)-browser/bin/python scripts/dashboard.py --comd $(COMD)
+	$(VENV)-browser/bin/python scripts/review.py --comd $(COMD)
+	$(VENV)-browser/bin/python scripts/human_teacher.py --comd $(COMD)
 
 monitoring: ## test the example alerts and Grafana dashboard with Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))
@@ -176,6 +180,11 @@ pure-wheel: $(VENV)-wheel/ready ## build the Python module alone, for any platfo
 test-install: wheel package ## run the tutorial from both packages in a minimal Debian (needs root)
 	@scripts/packages.sh debootstrap
 	@scripts/test-install.sh dist
+
+test-fresh-clone: ## time `make demo` and `make test` in a new clone, in a minimal Debian (needs root)
+	@scripts/packages.sh debootstrap
+	rm -rf --one-file-system .build/fresh-debian
+	@scripts/test-fresh-clone.sh .build/fresh-debian
 
 clean:
 	swift package clean
