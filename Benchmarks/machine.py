@@ -3,8 +3,10 @@
 import os
 import pathlib
 import platform
+import re
 import subprocess
 
+TOP = pathlib.Path(__file__).resolve().parent.parent
 # The CPU features that determine the matmul kernels.
 ABILITIES = {
     "x86_64": ["avx2", "fma", "avx512f", "avx512_vnni", "avx512_bf16", "amx_bf16", "amx_int8"],
@@ -44,9 +46,15 @@ def description():
     }
 
 
+def comd_version():
+    """The version that the sources declare."""
+    source = (TOP / "Sources/Coordinator/CoordinatorRuntime/Version.swift").read_text()
+    return re.search(r'comdVersion = "(.+)"', source)[1]
+
+
 def commit():
     """The current commit, marked if the sources have uncommitted changes."""
-    top = str(pathlib.Path(__file__).resolve().parent.parent)
+    top = str(TOP)
     changed = first_line("git", "-C", top, "status", "--porcelain", "Sources", "Development")
     mark = "" if changed == "" else " with changes"
     return first_line("git", "-C", top, "rev-parse", "--short", "HEAD") + mark

@@ -14,7 +14,8 @@ SHARE_AIMS = {"f32": 0.65, "bf16": 0.55}
 MACHINE = ("processor", "family", "cores", "memory_gib", "abilities")
 # The rows of the table that RESULTS.md begins with.
 SUMMARY = [
-    *("encoder-answer", "encoder-w8a8", "encoder-bf16", "encoder-train", "vlm-qwen3-vl-train"),
+    *("encoder-answer", "encoder-w8a8", "encoder-bf16", "encoder-train"),
+    *("lora-w8a8", "vlm-qwen3-vl-train"),
     *("train-f32-t2", "prefill-qwen-t2", "decode-32-qwen-t2", "dispatch"),
     *("allreduce-2x20-plain", "allreduce-2x20", "allreduce-4x100-plain", "allreduce-4x100"),
 ]
@@ -39,6 +40,7 @@ def line(row, side, variant, tried):
         "share": [],
         "others_seconds": 0,
         "measured": time.strftime("%Y-%m-%d %H:%M", time.gmtime()),
+        "comd": machine.comd_version(),
         "machine": machine.description(),
     }
 
@@ -171,34 +173,49 @@ def machines(lines):
     return firsts
 
 
-def summary_rows(lines, names):
-    """For each row, the range over all machines of comd's ratio to the fastest peer there."""
+def ratios_to_fastest_peers(measured):
+    """For each machine, comd's ratio to the fastest peer there, and that peer's name."""
+    for first in machines(measured):
+        here = [line for line in measured if same_machine(line, first)]
+        speeds = {line["side"]: statistics.median(line["values"]) for line in here}
+        peers = [side for side in speeds if not side.startswith(rows.OURS)]
+        if rows.OURS in speeds and peers:
+            peer = max(peers, key=speeds.get)
+            yield speeds[rows.OURS] / speeds[peer], peer
+
+
+def ratio_range(found):
+    if not found:
+        return "–"
+    ratios = [ratio for ratio, _ in found]
+    ends = dict.fromkeys(f"{end(ratios):.2f}" for end in (min, max))
+    return "–".join(ends) + (f" ({len(found)} machines)" if len(found) > 1 else "")
+
+
+def summary_rows(lines, names, version):
+    """For each row, comd's ratio to the fastest peer, in `version` and in all earlier ones."""
     for name in names:
-        measured, found = [line for line in lines if line["row"] == name and line["values"]], []
-        for first in machines(measured):
-            here = [line for line in measured if same_machine(line, first)]
-            speeds = {line["side"]: statistics.median(line["values"]) for line in here}
-            peers = [side for side in speeds if not side.startswith(rows.OURS)]
-            if rows.OURS in speeds and peers:
-                peer = max(peers, key=speeds.get)
-                found.append((speeds[rows.OURS] / speeds[peer], peer, first["measured"][:10]))
-        if found:
-            ratios, peers, dates = zip(*found, strict=True)
-            ends = dict.fromkeys(f"{end(ratios):.2f}" for end in (min, max))
-            yield [
-                measured[0]["work"], ", ".join(sorted(set(peers))), f"**{'–'.join(ends)}**",
-                str(len(found)), max(dates), f"`{name}`",
-            ]  # fmt: skip
+        measured = [line for line in lines if line["row"] == name and line["values"]]
+        current = [line for line in measured if line.get("comd") == version]
+        earlier = [line for line in measured if line.get("comd") != version]
+        now, before = (list(ratios_to_fastest_peers(each)) for each in (current, earlier))
+        if now or before:
+            peers = ", ".join(sorted({peer for _, peer in now or before}))
+            ratio = f"**{ratio_range(now)}**" if now else "–"
+            yield [measured[0]["work"], peers, ratio, ratio_range(before), f"`{name}`"]
 
 
 def write(source, target, titles):
     """Renders one section per machine, newest first. `titles` maps row names to descriptions."""
     records = [line | {"work": titles.get(line["row"], line["work"])} for line in read(source)]
     lines = sorted(records, key=lambda line: line["measured"], reverse=True)
-    head = ["workload", "fastest peer", "ratio", "machines", "latest", "row"]
+    version = lines[0]["comd"]
+    head = ["workload", "fastest peer", f"comd {version}", "earlier versions", "row"]
     parts = "\n".join(part(first, records) for first in machines(lines))
     rest = [name for name in titles if name not in SUMMARY]
-    summary, others = (table(head, summary_rows(lines, names)) for names in (SUMMARY, rest))
+    summary, others = (
+        table(head, summary_rows(lines, names, version)) for names in (SUMMARY, rest)
+    )
     target.write_text(PAGE.format(summary=summary, others=others, parts=parts))
 
 
@@ -244,12 +261,11 @@ PAGE = """# Benchmarks: comd and its peers
 
 {summary}
 
-A ratio above 1 means that comd is faster. Each range is over all machines on which the row was
-measured, with two cores and comd's build of that day. Ratios depend on the CPU, so a row with one
-machine says little about yours. A CPU with and without AMX counts as two machines. Rows from before
-2026-12-31 have not been repeated for 2.0.0; `make bench ROWS=NAME` repeats a row. In a name, `-t1`
-means one thread. The all-reduce rows leave out [earlier transports](../docs/log/training.md): on a
-Zen 4, one reached 0.8 to 1.1 times gloo without encryption, and 0.57 to 0.64 with it.
+Each figure is comd's throughput divided by that of the fastest peer, on two cores, so a ratio above
+1 means that comd is faster. A range is over several machines, and the sections below have each
+machine's throughputs with their spread. **Ratios depend on the CPU, and the two columns are from
+different machines**, so they do not show how comd has changed. A CPU with and without AMX counts as
+two machines. `make bench ROWS=NAME` repeats a row on yours. In a name, `-t1` means one thread.
 
 ## The other rows
 
@@ -266,6 +282,8 @@ Both sides do the same work:
 
 - Training is a forward and backward pass without an optimizer step. PyTorch's bf16 is either bf16
   weights or autocast; both are emulated on CPUs without bf16.
+- In `w8a8`, comd multiplies by the frozen weights in 8 bits, so [its gradient is less exact](../docs/training.md#train-in-8-bits)
+  than the peer's. The vision encoder of `vlm-qwen3-vl-train` then stays in f32.
 - The target of `encoder-train` is 1.5 on CPUs with bf16, otherwise 1.2.
 - Prefill computes logits only for the last token.
 - Decode excludes the prefill time, which both sides measure by generating a single token.

@@ -183,7 +183,25 @@ def encoder_rows(places, threads):
         runs=2,
         needs=needs,
     )
-    return [*encoders, answers, training]
+    return [*encoders, answers, training, lora_training(places.smolvlm, threads)]
+
+
+def lora_training(model, threads):
+    """A run caches the outputs of a frozen vision encoder, so neither side computes them here."""
+    step = ["--model", model, "--lora", "16", "--length", "128", "--batch", "4"]
+    floats = ["f32", *["bf16"] * has_bf16()]
+    return Row(
+        "lora-w8a8",
+        "forward and backward, LoRA, SmolVLM-256M's language model, 4 × 128 tokens, comd in w8a8",
+        threads,
+        [
+            Side(OURS, "train", ["w8a8"], step),
+            Side("transformers", "torch_vlm.py", floats, ["train", *step], 1.7),
+            Side("comd without w8a8", "train", floats, step, 1, own=True),
+        ],
+        runs=3,
+        needs=[model],
+    )
 
 
 def vlm_rows(model, image, threads):
@@ -193,8 +211,9 @@ def vlm_rows(model, image, threads):
     own, shown = ["--model", model.folder], ["--image", image]
 
     def row(work, title, options, aim, **more):
+        trains_all = work == "train" and not model.uses_lora
         sides = [
-            Side(OURS, work, ["f32" if work == "train" else "w8a8", *bf16], own + options),
+            Side(OURS, work, ["f32" if trains_all else "w8a8", *bf16], own + options),
             Side("transformers", "torch_vlm.py", ["f32", *bf16], [work, *own, *options], aim),
             Side(
                 "llama.cpp",

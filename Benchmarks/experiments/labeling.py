@@ -12,7 +12,7 @@ FOLDER is `all` of its 6,000 images, or 1,500 of them: `balanced` (no class has 
 (two classes have 97 %) or `noisy` (5 % of the answers are those of another image).
 
 The first run computes the features of all images; the others reuse them, but no answer. Each result
-is appended to labeling.jsonl. Without a RUN, docs/reference/labeling.md and its plot are updated.
+is appended to labeling.jsonl. Without a RUN, docs/log/labeling.md and its plot are updated.
 --scores writes the scores of the last student in --work, which `CertificateSimulationTests` uses.
 """
 
@@ -217,7 +217,7 @@ def main():
     if chosen.scores:
         chosen.scores.write_text("".join(Experiment(chosen).scores()))
     elif not chosen.runs:
-        page = DOCS / "reference/labeling.md"
+        page = DOCS / "log/labeling.md"
         page.write_text(MARKS.sub(lambda mark: f"{mark[1]}{table()}\n{mark[2]}", page.read_text()))
         plot(DOCS / "images/labeling.png")
 

@@ -16,7 +16,10 @@ PROJECTIONS = r".*(language|text)_model\..*_proj"
 
 
 def inputs(processor, chosen, vocabulary, count):
-    """Returns `count` sequences, each an image followed by `length` tokens."""
+    """Returns `count` sequences of `length` tokens, each after the image if there is one."""
+    if chosen.image is None:
+        rows = [measuring.tokens(chosen.length, vocabulary, row) for row in range(count)]
+        return transformers.BatchFeature({"input_ids": torch.tensor(rows).clamp(min=32)})
     marked = (
         getattr(processor, "vision_start_token", "")
         + processor.image_token
@@ -67,7 +70,7 @@ def main():
         model.zero_grad(set_to_none=False)
         given = inputs(processor, chosen, chosen.vocabulary, chosen.batch).to(dtype)
         logits = model(**given, use_cache=False, logits_to_keep=chosen.length + 1).logits[:, :-1]
-        targets = given.input_ids[:, -chosen.length :]
+        targets = given.input_ids[:, -logits.shape[1] :]
         torch.nn.functional.cross_entropy(
             logits.flatten(0, 1).float(), targets.flatten()
         ).backward()
