@@ -7,10 +7,11 @@
 # run:
 
 models:
-  # The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL. With `human`,
-  # you choose the classes yourself, in the browser.
+  # The teacher: a model folder, Hub model ID or OpenAI-compatible URL. With `human`, you choose
+  # the classes yourself, in the browser.
   teacher:
-    # A Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
+    # A Hugging Face folder, or a Hub model ID (OWNER/NAME@REVISION). A GGUF file sees images only
+    # if `comd model convert` has written it.
     path: models/teacher
     # The model's own template, or a built-in one. A model without a template falls back to chatml
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
@@ -34,15 +35,16 @@ models:
     # extra_body: {}
     # The maximum number of concurrent requests.
     # max_concurrency: 512
-  # The student: a model folder, GGUF file or Hub model ID. A vision encoder, which may be
-  # written MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the answers are
+  # The student: a model folder or Hub model ID. A vision encoder, which may be written
+  # MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the answers are
   # classes, comd compares several classifiers; otherwise it takes
   # HuggingFaceTB/SmolVLM-256M-Instruct.
   # student:
     # Makes the student a classifier, for which comd compares these vision encoders. See
     # docs/classifier.md. Default: auto, if no student is named and the answers are classes.
     # encoder:
-    # A Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).
+    # A Hugging Face folder, or a Hub model ID (OWNER/NAME@REVISION). A GGUF file sees images only
+    # if `comd model convert` has written it.
     # path: "HuggingFaceTB/SmolVLM-256M-Instruct"
     # The model's own template, or a built-in one. A model without a template falls back to chatml
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
@@ -80,8 +82,8 @@ data:
   # max_captions:
   # How many images or instructions are held out for validation. With task.prompt, the default
   # is a quarter of the images, up to 200; above 2,000 images, it is a tenth, up to 1,000. For
-  # instructions, see docs/reference/open-ended.md. A classifier of `comd label` has no
-  # validation set by default.
+  # instructions, see docs/open-ended.md. A classifier of `comd label` has no validation set by
+  # default.
   # validation_size:
   # Abort if more than this fraction of the records, and more than 10, are invalid.
   # max_invalid_fraction: 0.01
@@ -137,9 +139,9 @@ method:
   # 900, or 2000 if method.answers_per_request is 1; none for `comd label`; none with the preset
   # paper.
   # max_teacher_requests:
-  # The number of rounds of asking the teacher and training. Without task.prompt, 2 or more run
-  # the competitive loop, in which the student decides what is asked next. Default: 1; 4 with
-  # LoRA, at least 800 requests and twice as many single questions with short answers; 4 for a
+  # How many times the run asks the teacher and trains. Without task.prompt, 2 or more run the
+  # competitive loop, in which the student decides what is asked next. Default: 1; 4 with LoRA,
+  # at least 800 requests and twice as many single questions with short answers; 4 for a
   # classifier with at least 1000 requests and 4 images per request; in `comd label`, a
   # classifier continues as long as that saves requests; 4 with the preset paper.
   # iterations:
@@ -162,9 +164,9 @@ method:
   # One of: teacher, references.
   # answers: teacher
   # How answers are scored: from the judge's logprobs (expected), from its reply (written), by
-  # its pairwise preference, or by word overlap without a judge (agreement). If this is unset,
-  # short answers are compared directly, and long ones get expected scores. See docs/judging.md.
-  # One of: expected, preference, written, agreement. Default: expected with models.judge.
+  # its pairwise preference, or by rules without a judge (agreement). If this is unset, short
+  # answers are compared directly, and long ones get expected scores. See docs/judging.md. One
+  # of: expected, preference, written, agreement. Default: expected with models.judge.
   # scores:
   # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
   # this threshold (eq. 6 of the paper).
@@ -200,11 +202,11 @@ method:
 # device: cpu
 
 engine:
-  # A command that workers run for inference instead of the native engine, such as "vllm serve
-  # {model} --port {port}". See docs/endpoints.md.
+  # A command that workers run for inference instead of the native engine, such as `vllm serve
+  # {model} --port {port}`. See docs/endpoints.md.
   # serve:
-  # A command that a worker runs for fine-tuning instead of the native engine, such as "torchrun
-  # train.py --model {model} --data {data} --out {out}".
+  # A command that a worker runs for fine-tuning instead of the native engine, such as `torchrun
+  # train.py --model {model} --data {data} --out {out}`.
   # train:
 
 filters:

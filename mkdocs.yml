@@ -31,12 +31,13 @@ nav:
   - Troubleshooting: troubleshooting.md
   - A student for a task:
       - tasks.md
+      - verdict.md
       - classifier.md
       - onnx.md
       - pixels.md
       - Batch inference: predict.md
-      - Python and Swift: library.md
-      - The Python guide: python.md
+      - Swift: library.md
+      - Python: python.md
       - serving.md
   - A labeled folder:
       - labeling.md
@@ -58,24 +59,10 @@ nav:
       - reference/commands.md
       - reference/settings.md
       - reference/python.md
-      - reference/tasks.md
-      - reference/agreement.md
-      - reference/verdict.md
-      - reference/classifier.md
-      - reference/predict.md
-      - reference/labeling.md
-      - reference/pixels.md
-      - reference/serving.md
-      - reference/libraries.md
-      - reference/endpoints.md
-      - reference/open-ended.md
-      - reference/evaluation.md
-      - reference/cluster.md
-      - reference/dashboard.md
-      - reference/security.md
       - models.md
       - endpoints.md
       - servers.md
+      - agreement.md
       - data.md
       - glossary.md
       - repository/CHANGELOG.md

@@ -52,7 +52,7 @@ package struct RemovedName: Sendable {
       keys(
         "method.judged_answers",
         advice: "set method.scores or models.judge, and the judge reads short answers too"),
-      keys("method.max_turns", advice: "remove it: a sample has at most 8 turns"),
+      keys("method.max_turns", advice: "remove it: comd limits the turns of a sample itself"),
       keys(
         "method.max_rouge_l",
         advice:

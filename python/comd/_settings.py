@@ -83,13 +83,13 @@ class PlanSettings(TypedDict, total=False):
     Attributes:
         validation_size: How many images or instructions are held out for validation. With `prompt`,
             the default is a quarter of the images, up to 200; above 2,000 images, it is a tenth, up
-            to 1,000. For instructions, see docs/reference/open-ended.md. A classifier of `comd
-            label` has no validation set by default. Key: `data.validation_size`.
+            to 1,000. For instructions, see docs/open-ended.md. A classifier of `comd label` has no
+            validation set by default. Key: `data.validation_size`.
         max_teacher_requests: The request limit of the whole run, including previews, retries and
             reruns, or `none`. With 0, a task uses only the answers of --results-from. Key:
             `method.max_teacher_requests`.
-        iterations: The number of rounds of asking the teacher and training. Without `prompt`, 2 or
-            more run the competitive loop, in which the student decides what is asked next. Key:
+        iterations: How many times the run asks the teacher and trains. Without `prompt`, 2 or more
+            run the competitive loop, in which the student decides what is asked next. Key:
             `method.iterations`.
         selection: How later iterations choose what the teacher answers: at random, or where the
             student is least sure (margin). Key: `method.selection`.
@@ -105,9 +105,9 @@ class StudentSettings(TypedDict, total=False):
     """Keyword arguments that set a key of the config file.
 
     Attributes:
-        student: The student: a model folder, GGUF file or Hub model ID. A vision encoder, which may
-            be written MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the
-            answers are classes, comd compares several classifiers; otherwise it takes
+        student: The student: a model folder or Hub model ID. A vision encoder, which may be written
+            MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the answers are
+            classes, comd compares several classifiers; otherwise it takes
             HuggingFaceTB/SmolVLM-256M-Instruct. Key: `models.student`.
         resolution: The longer side of the student's images, or `original`. With auto, comd measures
             which resolution the student needs. With `prompt`, 512:padded pads the images instead of

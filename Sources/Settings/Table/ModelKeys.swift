@@ -23,7 +23,10 @@ public struct ModelKeys: Sendable {
     path = Setting(
       section + ".path", .model, in: .path(of: role), for: hasWeights,
       default: isStudent ? .constant(TaskSettings.defaultStudent) : .unset, pin: .effect,
-      help: "A Hugging Face folder, a GGUF file, or a Hub model ID (OWNER/NAME@REVISION).")
+      help: """
+        A Hugging Face folder, or a Hub model ID (OWNER/NAME@REVISION). A GGUF file sees images \
+        only if `comd model convert` has written it.
+        """)
     chatTemplate = Setting(
       section + ".chat_template", ValueType.chatTemplate.or(ChatTemplate.ownName),
       in: .chatTemplate(of: role), for: hasWeights,
@@ -85,12 +88,12 @@ public struct ModelKeys: Sendable {
     switch role {
     case .teacher:
       """
-      The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL. With `human`, \
-      you choose the classes yourself, in the browser.
+      The teacher: a model folder, Hub model ID or OpenAI-compatible URL. With `human`, you choose \
+      the classes yourself, in the browser.
       """
     case .student:
       """
-      The student: a model folder, GGUF file or Hub model ID. A vision encoder, which may be \
+      The student: a model folder or Hub model ID. A vision encoder, which may be \
       written MODEL:PIXELS:LAYERS, becomes a classifier. The default is `auto`: if the answers are \
       classes, comd compares several classifiers; otherwise it takes \(TaskSettings.defaultStudent).
       """

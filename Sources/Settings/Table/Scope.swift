@@ -28,7 +28,8 @@ struct Scope: Sendable {
   }
 
   static func endpoint(_ role: ModelRole) -> Scope {
-    Scope(runs: "a \(role.rawValue) that is named by a URL") {
+    let article = role == .augmentor ? "an" : "a"
+    return Scope(runs: "\(article) \(role.rawValue) that is named by a URL") {
       $0.endpoints[role]?.isHuman == false
     }
   }

@@ -113,7 +113,7 @@ public struct SettingsTable: Sendable {
     help: """
       How many images or instructions are held out for validation. With \(key: "task.prompt"), the \
       default is a quarter of the images, up to 200; above 2,000 images, it is a tenth, up to \
-      1,000. For instructions, see docs/reference/open-ended.md. A classifier of `comd label` has \
+      1,000. For instructions, see docs/open-ended.md. A classifier of `comd label` has \
       no validation set by default.
       """)
   public let maxInvalidFraction = Setting(
@@ -160,8 +160,8 @@ public struct SettingsTable: Sendable {
     in: .optional(\.engineSettings.serve), pin: .text { "\($0.engine?.serve != nil)" },
     secret: { _ in nil },
     help: """
-      A command that workers run for inference instead of the native engine, such as "vllm serve \
-      {model} --port {port}". See docs/endpoints.md.
+      A command that workers run for inference instead of the native engine, such as `vllm serve \
+      {model} --port {port}`. See docs/endpoints.md.
       """)
   public let trainCommand = Setting(
     "engine.train", .command(with: ["model", "data", "out"], of: EngineSettings.trainNames),
@@ -169,7 +169,7 @@ public struct SettingsTable: Sendable {
     secret: { _ in nil },
     help: """
       A command that a worker runs for fine-tuning instead of the native engine, such as \
-      "torchrun train.py --model {model} --data {data} --out {out}".
+      `torchrun train.py --model {model} --data {data} --out {out}`.
       """)
 
   // MARK: Models
@@ -227,7 +227,7 @@ public struct SettingsTable: Sendable {
     "method.iterations", .integer(0...1_000), in: .member(\.method.iterations),
     default: .iterations, paper: 4, flag: SettingFlag("iterations", "count", in: .plan),
     help: """
-      The number of rounds of asking the teacher and training. Without \(key: "task.prompt"), 2 or \
+      How many times the run asks the teacher and trains. Without \(key: "task.prompt"), 2 or \
       more run the competitive loop, in which the student decides what is asked next.
       """)
   public let selection = Setting<SelectionRule>(
@@ -264,8 +264,8 @@ public struct SettingsTable: Sendable {
     default: .scores,
     help: """
       How answers are scored: from the judge's logprobs (expected), from its reply (written), by \
-      its pairwise preference, or by word overlap without a judge (agreement). If this is unset, \
-      short answers are compared directly, and long ones get expected scores. See docs/judging.md.
+      its pairwise preference, or by rules without a judge (agreement). If this is unset, short \
+      answers are compared directly, and long ones get expected scores. See docs/judging.md.
       """)
   public let threshold = Setting(
     "method.threshold", .number(0...10), in: .member(\.method.threshold), for: [.instructions],
