@@ -6,7 +6,7 @@ patches:
   - target: { kind: StatefulSet, name: comd-worker }
     patch: |-
       # Build it from deploy/container/Containerfile, with `--target torch`.
-      - { op: replace, path: /spec/template/spec/containers/0/image, value: "registry.example.org/comd-torch:3.0.0" }
+      - { op: replace, path: /spec/template/spec/containers/0/image, value: "registry.example.org/comd-torch:4.0.0" }
       - { op: add, path: /spec/template/spec/containers/0/args/-, value: --device=cuda }
       - { op: add, path: /spec/template/spec/containers/0/resources/limits/nvidia.com~1gpu, value: 1 }
       # The root file system is read-only, but Python and CUDA need these two folders.

@@ -1,2 +1,2 @@
 /// The version shown by `comd --version` and recorded in reports and manifests.
-public let comdVersion = "3.0.0"
+public let comdVersion = "4.0.0"
