@@ -282,8 +282,9 @@ Both sides do the same work:
 
 - Training is a forward and backward pass without an optimizer step. PyTorch's bf16 is either bf16
   weights or autocast; both are emulated on CPUs without bf16.
-- In `w8a8`, comd multiplies by the frozen weights in 8 bits, so [its gradient is less exact](../docs/training.md#train-in-8-bits)
-  than the peer's. The vision encoder of `vlm-qwen3-vl-train` then stays in f32.
+- In `w8a8`, comd multiplies by the frozen weights in 8 bits, so
+  [its gradient is less exact](../docs/training.md#train-in-8-bits) than the peer's. The vision
+  encoder of `vlm-qwen3-vl-train` then stays in f32.
 - The target of `encoder-train` is 1.5 on CPUs with bf16, otherwise 1.2.
 - Prefill computes logits only for the last token.
 - Decode excludes the prefill time, which both sides measure by generating a single token.

@@ -53,7 +53,7 @@ ARMS = {
     "paper": [*ONE_TILE, "--preset", "paper", *LIKE_THE_LOOP],
 }
 SEEDS = {
-    "annotated": {"lists": [1, 2], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
+    "annotated": {"lists": [1, 2, 3], "loop": [1, 2, 3], "plain": [1, 2, 3], "paper": [1]},
     "indoor": {"lists": [1], "loop": [1], "plain": [1]},
     "mixed": {"restarts": [1, 2, 3], "plain": [1, 2, 3]},
 }

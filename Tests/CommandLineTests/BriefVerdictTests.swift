@@ -58,6 +58,12 @@ struct BriefVerdictTests {
       ])
   }
 
+  @Test("does not break a line within an interval")
+  func interval() {
+    let filler = Array(repeating: "word", count: 19).joined(separator: " ")
+    #expect(text(["\(filler) (7 to 23)."]).hasPrefix("\(filler)\n(7 to 23).\n"))
+  }
+
   @Test("counts the lines that a long command takes on the screen")
   func longCommand() {
     let command = "`" + String(repeating: "x", count: 250) + "`"

@@ -91,10 +91,11 @@ struct BriefVerdict {
     return lines.prefix(paragraphLinesMax - 1) + ["[…]"]
   }
 
-  /// The words of each sentence. A command in backticks is one word, and so is a percentage.
+  /// The words of each sentence. A command in backticks is one word, and so are a percentage and a
+  /// short remark in parentheses, such as an interval.
   private static func sentences(of paragraph: String) -> [[String]] {
     var sentences: [[String]] = [[]]
-    for match in paragraph.matches(of: /(?:`[^`]*`| %|\S)+/) {
+    for match in paragraph.matches(of: /(?:`[^`]*`|\([^()]{1,40}\)| %|\S)+/) {
       sentences[sentences.count - 1].append(String(match.output))
       if match.output.hasSuffix(".") { sentences.append([]) }
     }

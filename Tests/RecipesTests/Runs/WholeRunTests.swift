@@ -67,8 +67,10 @@ private func run(
     control: "tcp://127.0.0.1:1", bulk: "tcp://127.0.0.1:1")
   let coordinator = CoordinatorService(
     settings: settings, runFolder: folder, keysFolder: ring.folder, log: log
-  ) { [log] opened in
+  ) { [log] opened -> any RunProgram in
     let program = try DistillationProgram(settings, in: opened, resultsFrom: resultsFrom, log: log)
+    // No run ends without its only worker, unless it had already finished, and then nobody joins.
+    if workers == 1 { return program }
     return WhenAllHaveJoined(program: program, workers: workers, coordinatorLog: said)
   }
   var workerLog = Logger(label: "worker")
