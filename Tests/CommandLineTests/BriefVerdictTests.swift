@@ -101,9 +101,10 @@ struct BriefVerdictTests {
 
   @Test("of labeling fits with many batches, and keeps a missed target and the corrected answers")
   func labeling() {
+    let recall = Dictionary(uniqueKeysWithValues: (0..<20).map { ("class \($0)", 0.8) })
     let certificates = (0..<30).map { batch in
       Certificate(
-        images: 1_000 + batch, agreement: 0.9, recall: [:], isMet: batch != 3, chosen: 10,
+        images: 1_000 + batch, agreement: 0.9, recall: recall, isMet: batch != 3, chosen: 10,
         drawn: 60, unanswered: 2, isHopeless: false, corrections: Self.corrections)
     }
     var summary = LabelSummary(

@@ -1,5 +1,7 @@
+import ComdCoordinatorRuntime
 import ComdDomain
 import ComdFormats
+import ComdLocks
 import ComdStore
 import ComdTasks
 import Foundation
@@ -42,11 +44,12 @@ final class InstructionRunTests {
   }
 
   @discardableResult
-  private func run(_ options: [String], status: Int32 = 0) async throws
+  private func run(_ options: [String], teacher: ScriptedServer? = nil, status: Int32 = 0)
+    async throws
     -> (output: String, log: String)
   {
     try await trial.comd(
-      "run", "--teacher", server.url, "--teacher-model", "m", "--images",
+      "run", "--teacher", (teacher ?? server).url, "--teacher-model", "m", "--images",
       trial.folder.path("lines"), "--student", fixture("Transformer/smolvlm"),
       "--max-new-tokens", "4", "--workers", "1", "--dir", trial.folder.path("run"),
       more: options, status: status)
@@ -75,6 +78,40 @@ final class InstructionRunTests {
     let sent = server.requests.count
     let raised = try await run(options + ["--max-teacher-requests", "20000", "--resolution", "16"])
     #expect(raised.log.contains("the new limit does not change") && server.requests.count == sent)
+  }
+
+  @Test("plans without the requests of a preview, whose answers its lists give again")
+  func planAfterPreview() async throws {
+    try writeImages(100)
+    let records = (0..<120).map { #"{"image": "\#($0 / 4).png", "question": "What is \#($0)?"}"# }
+    let file = try trial.folder.write("own.jsonl", records.joined(separator: "\n"))
+    let options = ["--instructions", file, "--max-teacher-requests", "120", "--resolution", "16"]
+    try await run(options + ["--preview"])
+    let previewed = server.questions.count
+    let log = try await run(options).log
+    let planned = try #require(
+      log.firstMatch(of: /the plan has (\d+) requests/).flatMap { Int($0.1) })
+    #expect(previewed > 20 && previewed + planned <= 120)
+  }
+
+  @Test("is starting, and not stopped, while it chooses the student's resolution")
+  func statusWhileStarting() async throws {
+    let folder = trial.folder.path("run")
+    @Sendable func state() -> OfflineState? {
+      do { _ = try AdminClient(runFolder: folder) } catch {
+        if case AdminError.notRunning(_, let state) = error { return state }
+      }
+      return nil
+    }
+    let states = Mutex<[OfflineState?]>([])
+    let teacher = try ScriptedServer { _, body in
+      if body.contains("What is <b>?") { states.withLock { $0.append(state()) } }
+      return .json(completion("a red line"))
+    }
+    defer { teacher.close() }
+    try await run(writeInstructions(), teacher: teacher)
+    let seen = states.withLock { $0 }
+    #expect(seen.first == .starting && seen.last == .some(nil) && state() == .finished)
   }
 
   @Test("resumes with the higher token limit that it advises when reasoning uses all tokens")

@@ -40,7 +40,7 @@ struct InstructionVerdictTextTests {
     "begins with the outcome, which claims nothing unless an interval excludes 0",
     arguments: [
       (20, true, "The student has improved."), (20, false, "The student has become worse"),
-      (2, true, "The student does not seem to use the image"),
+      (2, true, "Inconclusive: the validation set is too small to show that the student uses"),
     ])
   func headline(count: Int, learned: Bool, expected: String) throws {
     let text = reportText(try report(questions(count, "color", learned: learned)))
@@ -60,7 +60,7 @@ struct InstructionVerdictTextTests {
 
   @Test("says in its first paragraph that a gain needs no image, and what to try")
   func guessing() throws {
-    let text = reportText(try report(questions(40, "color", learned: true, control: true)))
+    let text = reportText(try report(questions(200, "color", learned: true, control: true)))
     let paragraph = text.components(separatedBy: "\n\n")[0]
     #expect(paragraph.hasPrefix("The student does not seem to use the image"))
     #expect(paragraph.contains("Given another image with each question, it agrees on 100.0 %"))

@@ -222,10 +222,11 @@ extension Certificate {
     let targetFlags = recall.isEmpty ? "--agreement" : "--agreement or --recall"
     let remedy =
       isHopeless
-      ? ", and they are too many to reach it: lower \(targetFlags), or change the prompt in a new "
-        + "--dir. To send them again, delete their lines from label/teacher.jsonl in the run's "
-        + "folder, and rerun the command."
+      ? ", and too many have no answer to reach it: lower \(targetFlags), or change the prompt in "
+        + "a new --dir. To send those again, delete their lines from label/teacher.jsonl in the "
+        + "run's folder, and rerun the command."
       : ": raise --max-teacher-requests\(isAccuracy ? "" : " or --budget"), and rerun the command."
-    return text + " That is short of the target" + remedy
+    // It comes first, because a brief verdict cuts off a long list of recalls.
+    return "The labels of \(images) are short of the target\(remedy) \(text)"
   }
 }

@@ -116,6 +116,8 @@ package struct PreviewFindings: Encodable, Sendable {
     if let studentSeconds {
       let time = clock(studentSeconds)
       summary.append("Training and running the student takes roughly \(time) on this machine.")
+    } else if settings.device.usesTorch {
+      summary.append("The PyTorch engine's time is unknown until its first training steps.")
     }
   }
 

@@ -31,7 +31,7 @@ extension InstructionVerdict {
         "Check in report.html that the teacher's answers depend on the image. If they do, try more "
           + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
       ]
-    case .uncontrolled, .unchanged:
+    case .tooFewQuestions, .uncontrolled, .unchanged:
       return [
         "For a clearer result, add images and raise --max-teacher-requests, which gives more "
           + "training and validation questions. Give that run a new --dir."

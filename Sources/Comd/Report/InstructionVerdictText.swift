@@ -67,6 +67,8 @@ extension InstructionVerdict {
     case .worse: "The student has become worse: try a lower --learning-rate."
     case .guessing:
       "The student does not seem to use the image: it is not clearly worse with another image."
+    case .tooFewQuestions:
+      "Inconclusive: the validation set is too small to show that the student uses the image."
     case .unmeasured: "Inconclusive: too many answers were not measured."
     case .uncontrolled: "Inconclusive: the student's gain may come from guessing."
     case .unchanged: "Inconclusive: fine-tuning has made no clear difference."

@@ -104,7 +104,8 @@ func tokenTable(_ tokens: [ServerTokens]) -> Table {
 func iterationTable(_ report: RunReport) -> Table {
   // Without a benchmark, the score of an iteration is that of the validation set.
   let hasBenchmark = report.evaluationRuns.contains { $0.name != RunReport.validationSet }
-  let measure = report.verdict?.wording.measure ?? (hasBenchmark ? "accuracy" : "agreement")
+  let measure =
+    report.verdict?.wording.measure ?? (hasBenchmark ? "accuracy" : "agreement on short answers")
   let header = [
     "iteration", "trained on", "steps", "loss", measure, "judged", "unparsed", "consistent",
     "difficult", "easy", "requested", "new", "cache",

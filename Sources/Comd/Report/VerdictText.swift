@@ -62,7 +62,9 @@ extension Verdict {
 
   /// The whole verdict, as `comd report` prints it.
   var text: String {
-    var parts = [([wording.headline] + wording.reasons).joined(separator: "\n")]
+    // After `comd label`, "inconclusive" would seem to contradict the certificate.
+    let headline = measurements.hasValidationSet || restsOnReview ? [wording.headline] : []
+    var parts = [(headline + wording.reasons).joined(separator: "\n")]
     if !advice.isEmpty {
       let changes = adviceSentences.map { "- " + $0 }
       let lines = ["What to do next:"] + changes + [reuseSentence].compactMap(\.self)

@@ -1,3 +1,4 @@
+import ComdCoordinatorRuntime
 import ComdDomain
 import ComdRecipes
 import ComdSettings
@@ -14,8 +15,10 @@ extension Run {
     guard try measuresInput, let choice = try InputChoice(settings, reporter),
       try choice.hasAlternatives
     else { return self }
-    guard let examples = try await examples(for: choice) else { return self }
-    return try applying(choice.trial(on: examples), of: choice)
+    return try await RunFolder(path: folder).whileStarting {
+      guard let examples = try await examples(for: choice) else { return self }
+      return try applying(choice.trial(on: examples), of: choice)
+    }
   }
 
   /// Nil if the run has no images.

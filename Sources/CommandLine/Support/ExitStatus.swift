@@ -13,11 +13,12 @@ enum ExitStatus: Int32 {
   case usage = 2
   /// The coordinator rejected this worker; restarting it will not help.
   case refused = 3
-  /// `comd status`: no coordinator is running, because the run finished, was stopped, or aborted or
-  /// crashed.
+  /// `comd status`: no coordinator is running, because the run finished, was stopped, aborted or
+  /// crashed, or is still starting.
   case runFinished = 4
   case runStopped = 5
   case runCrashed = 6
+  case runStarting = 7
   /// Stopped by the user; rerunning the command resumes.
   case stopped = 130
 }
@@ -37,7 +38,7 @@ func report(
   }
   switch error {
   case let error as CommandExit:
-    let isFailure = error.status != .runFinished && error.status != .runStopped
+    let isFailure = ![.runFinished, .runStopped, .runStarting].contains(error.status)
     log("comd: \(error.message)", isFailure ? .error : .info)
     return error.status
   case let error as SettingsError, ComdError.invalidSettings(let error):

@@ -23,6 +23,8 @@ enum AdminReply: Codable, Sendable {
 /// The state of a run whose coordinator is not running.
 public enum OfflineState: Hashable, Sendable {
   case finished, stopped
+  /// Its process is still choosing the student's resolution.
+  case starting
   /// The run failed, for the reason given.
   case failed(String)
   /// The process exited without recording a reason: it was killed, or the machine went down.
@@ -31,7 +33,9 @@ public enum OfflineState: Hashable, Sendable {
 
   init(_ folder: RunFolder) {
     struct Outcome: Decodable { var finished: Bool }
-    if let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence) {
+    if folder.isStarting {
+      self = .starting
+    } else if let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence) {
       self = presence.failure.map { .failed($0) } ?? .crashed
     } else if JSONDecoder().decode(Outcome.self, fromFile: folder.report)?.finished == true {
       self = .finished
@@ -52,6 +56,8 @@ public enum AdminError: Error, CustomStringConvertible {
     switch self {
     case .notRunning(let folder, .finished):
       "the run in \(folder) is finished: `comd report --dir \(folder)`"
+    case .notRunning(let folder, .starting):
+      "the run in \(folder) is still choosing the student's resolution; workers join after that"
     case .notRunning(let folder, .stopped):
       "the run in \(folder) was stopped; rerun the same command to resume"
     case .notRunning(let folder, .failed(let reason)):

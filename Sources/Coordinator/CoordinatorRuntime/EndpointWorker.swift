@@ -79,7 +79,9 @@ actor EndpointWorker {
     case .cancel(let jobs):
       for job in jobs { questions.removeValue(forKey: job)?.cancel() }
     case .refused(let refusal): log.error("\(id.name) was refused: \(refusal)")
-    case .drain: return true
+    case .drain:
+      try await loop.handle(.received(.goodbye, from: id))
+      return true
     case .acknowledge(let attempts):
       for attempt in attempts { unacknowledged[attempt] = nil }
     case .welcome, .prepareTraining, .testLinks, .openStep, .commitStep, .export, .endTraining:

@@ -20,6 +20,28 @@ package struct RunFolder: Sendable {
   package func student(iteration: Int) -> String { path + "/students/\(iteration)" }
 }
 
+extension RunFolder {
+  /// Does work that comes before the coordinator listens. Meanwhile, the run `isStarting`.
+  ///
+  /// The sign is a lock on the folder itself, which no crash can leave behind.
+  package func whileStarting<Result>(_ work: () async throws -> Result) async rethrows -> Result {
+    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    flock(descriptor, LOCK_EX | LOCK_NB)
+    defer {
+      // A child process that is being started may share the descriptor.
+      flock(descriptor, LOCK_UN)
+      close(descriptor)
+    }
+    return try await work()
+  }
+
+  var isStarting: Bool {
+    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    defer { close(descriptor) }
+    return flock(descriptor, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
+  }
+}
+
 /// The content of `coordinator.json`, which exists while a coordinator is running, and after it has
 /// ended with an error.
 struct Presence: Codable, Sendable {

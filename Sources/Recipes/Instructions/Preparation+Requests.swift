@@ -22,11 +22,15 @@ extension Preparation {
     -> RequestPlan?
   {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
-    let available = try requestsForTraining(
+    var available = try requestsForTraining(
       of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
-    let checks = try min(available / 4, requestsForCheckingLists(of: pool, within: available))
+    var checks = 0
+    if asksForLists(about: pool, within: available) {
+      available -= try min(available / 2, previewedAnswers(listedIn: pool))
+      checks = min(available / 4, settings.method.requestsForListTrial)
+    }
     var (first, later) = divide(available - checks, among: pool)
-    later.listChecks = min(checks, settings.method.requestsForListTrial)
+    later.listChecks = checks
     if first.count < pool.count {
       log.notice(
         """
@@ -40,12 +44,10 @@ extension Preparation {
     return later
   }
 
-  /// The single answers to questions that a list answers, too: those of the `ListTrial`, and those
-  /// that a preview has paid for.
-  private func requestsForCheckingLists(of pool: [Instruction], within requests: Int) throws -> Int
-  {
+  /// Says so in a notice if the settings allow lists, but the instructions do not.
+  private func asksForLists(about pool: [Instruction], within requests: Int) -> Bool {
     let method = settings.method
-    guard method.usesAnswerLists else { return 0 }
+    guard method.usesAnswerLists else { return false }
     let asked = pool.filter(settings.asksTeacher)
     let lists = method.questionLists(of: asked).count
     let writesLists = asked.count < requests && pool.contains(where: \.suitsAnswerList)
@@ -55,12 +57,19 @@ extension Preparation {
         none of the instructions can be answered in a list, so each takes a request. \
         `--set method.answers_per_request=1` gives the defaults that suit that
         """)
-      return 0
+      return false
     }
+    return true
+  }
+
+  /// The single answers that a preview or the choice of the resolution has paid for, and that a
+  /// list will give again.
+  private func previewedAnswers(listedIn pool: [Instruction]) throws -> Int {
     // A run with only images has kept requests back for a preview.
-    if settings.previewAnswers > 0 { return method.requestsForListTrial }
+    if settings.previewAnswers > 0 { return 0 }
+    let lists = settings.method.questionLists(of: pool.filter(settings.asksTeacher)).count
     let answered = try store.ledger.totals()[.teacher]?.answers ?? 0
-    return method.requestsForListTrial + min(answered, lists, InputTrial.images)
+    return min(answered, lists, InputTrial.images)
   }
 
   /// Says how the later iterations select their training data, or that `selection` has no effect.

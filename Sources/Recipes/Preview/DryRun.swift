@@ -186,8 +186,10 @@ package final class DryRun: Sendable {
     }
   }
 
+  /// Nil if the teacher has yet to write a part of its data.
   private func firstFineTuning(of plan: RecipePlan) -> InputReport.Training? {
-    guard settings.classifier == nil, settings.method.iterations > 0 else { return nil }
+    guard settings.classifier == nil, settings.method.iterations > 0, !plan.addsToFirstIteration
+    else { return nil }
     // The number of samples does not depend on the answers.
     let samples = groupByImage(
       plan.firstIteration.map { AnsweredInstruction($0, answer: "?") },
@@ -196,7 +198,7 @@ package final class DryRun: Sendable {
     ).count
     let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
     let steps = arguments.steps(samples: samples)
-    if !plan.addsToFirstIteration { preparation.warnIfFew(fineTuningSteps: steps) }
+    preparation.warnIfFew(fineTuningSteps: steps)
     return InputReport.Training(name: "iteration 1", samples: samples, steps: steps)
   }
 

@@ -6,7 +6,7 @@ struct Status: AsyncParsableCommand {
     abstract: "Show a run's progress: phase, throughput, ETA and workers.",
     discussion: """
       Exit codes, if no coordinator is running: 4 the run finished; 5 it was stopped; 6 it \
-      aborted, or its coordinator exited unexpectedly.
+      aborted, or its coordinator exited unexpectedly; 7 it is still starting.
 
       Example:
         comd status --dir runs/first --watch
@@ -27,6 +27,7 @@ struct Status: AsyncParsableCommand {
         case .finished: .runFinished
         case .stopped: .runStopped
         case .failed, .crashed: .runCrashed
+        case .starting: .runStarting
         case .missing: .failed
         }
       throw CommandExit(status: status, message: error.description)

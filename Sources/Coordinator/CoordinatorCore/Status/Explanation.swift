@@ -207,7 +207,7 @@ extension RunMachine {
     if let cut = member.disconnectedAt { return .disconnected(now - cut) }
     if member.isSuspect { return .silent(now - member.heardAt) }
     if member.draining { return .draining(holding: holding) }
-    if let training {
+    if let training, member.hello.served.isEmpty {
       let participant = training.participants[member.id]
       // A worker that was late or failed has no pace until it is measured again.
       let why = participant?.pace == nil ? "it was late or failed" : "others are faster without it"

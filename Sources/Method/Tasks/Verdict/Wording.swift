@@ -55,7 +55,7 @@ public struct VerdictWording: Sendable {
   public var basis: [String] {
     let decisive = measured.restsOnLabels ? accuracy.first : comparisonWithTarget
     let measurement =
-      verdict.restsOnReview ? review : [agreement.first, decisive].compactMap(\.self)
+      verdict.restsOnReview ? reviewResult : [agreement.first, decisive].compactMap(\.self)
     let corrections = verdict.details.corrections.map { sentences(about: .corrections($0)) }
     return measurement + [doubts.first].compactMap(\.self) + (corrections ?? [])
   }
@@ -195,6 +195,10 @@ public struct VerdictWording: Sendable {
 
   /// What the review shows; empty without one.
   public var review: [String] {
+    verdict.review == nil ? [] : reviewResult + sentences(about: verdict.weakClassesAfterReview)
+  }
+
+  private var reviewResult: [String] {
     guard let review = verdict.review else { return [] }
     let lead = Double(review.wins) - Double(review.losses) - Double(review.cannotTell ?? 0)
     let gain = points(lead / Double(max(1, review.images)), within: review.difference)
@@ -218,7 +222,7 @@ public struct VerdictWording: Sendable {
           + "or that have labels, which may be the difficult ones. To decide, train a student "
           + "with a larger --validation-size, and review that.")
     }
-    return all + sentences(about: verdict.weakClassesAfterReview)
+    return all
   }
 
   // MARK: Doubts and cautions
