@@ -302,6 +302,16 @@ SITUATIONS = {
 
 # These situations lose no machine and wait for nothing, so they must take the usual time.
 USUAL = ["beside the coordinator", "IPv6 only", "documented ports", "admitted to a live run"]
+# A busy machine can slow down any one run, so a slow one is repeated beside an undisturbed one.
+TIMING_RETRIES = 3
+
+
+def timed(begin, site):
+    """Runs a situation to its end. Returns the outcome, and the seconds that it took."""
+    with site:
+        started = time.monotonic()
+        begin(site)
+        return site.outcome(), time.monotonic() - started
 
 
 def main():
@@ -322,14 +332,17 @@ def main():
         is_long = name.startswith("long")
         if expected.get(is_long) and not re.search(options.only, name):
             continue
-        with Site(comd, data, place / f"{number}", is_long) as site:
-            started = time.monotonic()
-            begin(site)
-            result = site.outcome()
-            seconds = time.monotonic() - started
+        result, seconds = timed(begin, Site(comd, data, place / f"{number}", is_long))
         expected.setdefault(is_long, result)
         usual.setdefault(is_long, seconds)
         late = any(word in name for word in USUAL) and seconds > 1.5 * usual[is_long]
+        for retry in range(TIMING_RETRIES):
+            if not late or result != expected[is_long]:
+                break
+            folder = place / f"{number}-retry-{retry}"
+            _, beside = timed(undisturbed, Site(comd, data, folder.with_suffix(".usual"), is_long))
+            result, seconds = timed(begin, Site(comd, data, folder, is_long))
+            late = seconds > 1.5 * beside
         same = result == expected[is_long] and re.fullmatch("[0-9a-f]{64}", result)
         good = good and bool(same) and not late
         print(

@@ -148,7 +148,7 @@ extension InstructionVerdict {
   }
 
   private var validationSentence: String {
-    let about = images > 0 ? " about \(images) held-out images" : ""
+    let about = images > 0 ? " about \(images) held-out \(images == 1 ? "image" : "images")" : ""
     let generated =
       augmentedQuestions > 0 ? " \(augmentedQuestions) of the questions were generated." : ""
     return "The validation set has \(overall.questions) questions\(about)." + generated

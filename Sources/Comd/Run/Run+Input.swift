@@ -12,13 +12,13 @@ extension Run {
   /// The run with the input that its student needs. The teacher's answers go into the ledger, so
   /// the run does not ask for them again.
   func choosingInput() async throws -> Run {
+    let starting = StartingMark(on: folder)
+    defer { starting.remove() }
     guard try measuresInput, let choice = try InputChoice(settings, reporter),
       try choice.hasAlternatives
     else { return self }
-    return try await RunFolder(path: folder).whileStarting {
-      guard let examples = try await examples(for: choice) else { return self }
-      return try applying(choice.trial(on: examples), of: choice)
-    }
+    guard let examples = try await examples(for: choice) else { return self }
+    return try applying(choice.trial(on: examples), of: choice)
   }
 
   /// Nil if the run has no images.

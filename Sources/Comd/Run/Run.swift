@@ -105,6 +105,8 @@ public struct Run: Sendable {
     let resolved = try options.resolve(
       in: folder, deviceCount: options.defaults.workers ?? deviceCount, reporter)
     try options.save(resolved, in: folder, reporter)
+    let starting = StartingMark(on: folder)
+    defer { starting.remove() }
     let userText = options.given.hasOverrides ? nil : options.given.fileText
     configFile = ConfigFile(
       path: options.given.file ?? folder + "/cluster.yaml", text: userText ?? resolved.savedText)

@@ -23,7 +23,7 @@ enum AdminReply: Codable, Sendable {
 /// The state of a run whose coordinator is not running.
 public enum OfflineState: Hashable, Sendable {
   case finished, stopped
-  /// Its process is still choosing the student's resolution.
+  /// Its process is still fetching the models, or choosing the student's resolution.
   case starting
   /// The run failed, for the reason given.
   case failed(String)
@@ -33,7 +33,7 @@ public enum OfflineState: Hashable, Sendable {
 
   init(_ folder: RunFolder) {
     struct Outcome: Decodable { var finished: Bool }
-    if folder.isStarting {
+    if StartingMark.isSet(on: folder.path) {
       self = .starting
     } else if let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence) {
       self = presence.failure.map { .failed($0) } ?? .crashed
@@ -57,7 +57,7 @@ public enum AdminError: Error, CustomStringConvertible {
     case .notRunning(let folder, .finished):
       "the run in \(folder) is finished: `comd report --dir \(folder)`"
     case .notRunning(let folder, .starting):
-      "the run in \(folder) is still choosing the student's resolution; workers join after that"
+      "the run in \(folder) is starting: it fetches the models, and may choose the resolution"
     case .notRunning(let folder, .stopped):
       "the run in \(folder) was stopped; rerun the same command to resume"
     case .notRunning(let folder, .failed(let reason)):

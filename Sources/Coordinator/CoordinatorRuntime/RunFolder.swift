@@ -20,23 +20,25 @@ package struct RunFolder: Sendable {
   package func student(iteration: Int) -> String { path + "/students/\(iteration)" }
 }
 
-extension RunFolder {
-  /// Does work that comes before the coordinator listens. Meanwhile, the run `isStarting`.
-  ///
-  /// The sign is a lock on the folder itself, which no crash can leave behind.
-  package func whileStarting<Result>(_ work: () async throws -> Result) async rethrows -> Result {
-    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+/// Shows other processes that a run is at work, although its coordinator does not listen yet.
+///
+/// It is a lock on the run's folder itself, which no crash can leave behind.
+package struct StartingMark {
+  private let descriptor: Int32
+
+  package init(on folder: String) {
+    descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     flock(descriptor, LOCK_EX | LOCK_NB)
-    defer {
-      // A child process that is being started may share the descriptor.
-      flock(descriptor, LOCK_UN)
-      close(descriptor)
-    }
-    return try await work()
   }
 
-  var isStarting: Bool {
-    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+  package func remove() {
+    // A child process that is being started may share the descriptor.
+    flock(descriptor, LOCK_UN)
+    close(descriptor)
+  }
+
+  static func isSet(on folder: String) -> Bool {
+    let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     defer { close(descriptor) }
     return flock(descriptor, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
   }
