@@ -26,8 +26,7 @@ struct BriefVerdictTests {
   private func text(_ findings: [String], basis: Set<String> = [], nextSteps: [String] = [])
     -> String
   {
-    BriefVerdict(findings: findings, basis: basis, nextSteps: nextSteps, usage: [], runFolder: "r")
-      .text
+    BriefVerdict(findings: findings, basis: basis, nextSteps: nextSteps, runFolder: "r").text
   }
 
   @Test("keeps its basis and the first advice on a full screen, and counts what it leaves out")
@@ -71,6 +70,18 @@ struct BriefVerdictTests {
     #expect(shown.split(separator: "\n", omittingEmptySubsequences: false).count == 22)
   }
 
+  @Test("continues a long command after a backslash, whatever its length", arguments: 20...70)
+  func continuedCommand(pathLength: Int) {
+    let student = String(repeating: "s", count: pathLength)
+    let command = ["comd generate", "--model \(student)", "--image IMAGE", "--device torch-cpu"]
+    let verdict = BriefVerdict(
+      findings: (1...40).map { "Finding \($0)." }, basis: [], nextSteps: [], student: student,
+      command: command, runFolder: "r")
+    expectOneScreen(verdict.text)
+    let pasted = verdict.text.replacing(" \\\n  ", with: " ")
+    #expect(pasted.hasSuffix("\nto use it: " + command.joined(separator: " ")))
+  }
+
   @Test("of a task fits with many weak classes and every warning, and keeps the corrected answers")
   func task() throws {
     let names = (0..<60).map { "a class with a rather long name, number \($0)" }
@@ -90,7 +101,10 @@ struct BriefVerdictTests {
     verdict.corrections = Self.corrections
     verdict.notes = ["The run has reached its budget, and 60 images have no valid answer."]
 
-    let shown = verdict.brief(usage: ["student: s", "to use it: …"], runFolder: "r").text
+    var brief = verdict.brief(runFolder: "r")
+    brief.student = "s"
+    brief.command = ["comd predict", "s", "IMAGES"]
+    let shown = brief.text
     expectOneScreen(shown)
     #expect(shown.hasPrefix("The student is not good enough."))
     for kept in [Self.correctionSentence, "may be optimistic", "labeled images", "The report has"] {

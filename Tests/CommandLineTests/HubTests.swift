@@ -1,4 +1,5 @@
 import ComdChatTemplates
+import ComdCoordinatorRuntime
 import ComdDomain
 import ComdFormats
 import Foundation
@@ -234,6 +235,27 @@ struct HubTests {
     let third = try start()
     let saidAgain = await third.said()
     #expect(await third.end().status == 0, "\(saidAgain)")
+  }
+
+  @Test("is downloaded by a run that is starting, and not stopped")
+  func statusWhileDownloading() async throws {
+    let folder = try TemporaryFolder()
+    let run = folder.path("run")
+    let states = Mutex<Set<OfflineState?>>([])
+    let hub = try TinyHub { head, _ in
+      guard head.contains(TinyHub.weights) else { return nil }
+      states.withLock { _ = $0.insert(offlineState(of: run)) }
+      return .json("{}", status: 404)
+    }
+    let command = [
+      "run", "--student", "owner/tiny", "--teacher", TinyHub.source, "--images", TinyHub.source,
+      "--dir", run,
+    ]
+    let process = try ComdProcess(command, in: folder.path, variables: hub.variables)
+    let said = await process.said()
+    #expect(await process.end().status != 0)
+    #expect(states.withLock { $0 } == [.starting], "\(said)")
+    #expect(offlineState(of: run) != .starting)
   }
 
   @Test("includes the files that only external engines read, if one is to run it")

@@ -8,6 +8,14 @@ import Foundation
 import TestSupport
 import Testing
 
+/// What `comd status` says about a run whose coordinator does not listen; nil while it does.
+func offlineState(of runFolder: String) -> OfflineState? {
+  do { _ = try AdminClient(runFolder: runFolder) } catch {
+    if case AdminError.notRunning(_, let state) = error { return state }
+  }
+  return nil
+}
+
 @Suite("A run from options without a prompt", .timeLimit(.minutes(20)))
 final class InstructionRunTests {
   private let trial: TaskTrial
@@ -97,21 +105,16 @@ final class InstructionRunTests {
   @Test("is starting, and not stopped, while it chooses the student's resolution")
   func statusWhileStarting() async throws {
     let folder = trial.folder.path("run")
-    @Sendable func state() -> OfflineState? {
-      do { _ = try AdminClient(runFolder: folder) } catch {
-        if case AdminError.notRunning(_, let state) = error { return state }
-      }
-      return nil
-    }
     let states = Mutex<[OfflineState?]>([])
     let teacher = try ScriptedServer { _, body in
-      if body.contains("What is <b>?") { states.withLock { $0.append(state()) } }
+      if body.contains("What is <b>?") { states.withLock { $0.append(offlineState(of: folder)) } }
       return .json(completion("a red line"))
     }
     defer { teacher.close() }
     try await run(writeInstructions(), teacher: teacher)
     let seen = states.withLock { $0 }
-    #expect(seen.first == .starting && seen.last == .some(nil) && state() == .finished)
+    #expect(seen.first == .starting && seen.last == .some(nil))
+    #expect(offlineState(of: folder) == .finished)
   }
 
   @Test("resumes with the higher token limit that it advises when reasoning uses all tokens")

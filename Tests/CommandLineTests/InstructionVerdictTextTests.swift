@@ -138,6 +138,19 @@ struct InstructionVerdictTextTests {
     #expect(text.contains("is at least 6.7 %") && text.contains("28 of its 30 answers"))
   }
 
+  @Test(
+    "advises a judge for unmeasured answers only if there are enough questions for its sample",
+    arguments: [(4, "add images"), (5, "a teacher that can judge")])
+  func adviceOnUnmeasuredAnswers(count: Int, expected: String) throws {
+    var asked = questions(count, "description", learned: true)
+    for index in asked.indices {
+      asked[index].answers[1] = .init("other words", agreement: 0, gradedBy: .nobody)
+    }
+    let verdict = try #require(InstructionVerdict(asked, requests: [0, 40], iteration: 1))
+    #expect(verdict.outcome == .unmeasured)
+    #expect(verdict.advice.map { $0.contains(expected) } == [true])
+  }
+
   @Test("does not let the judged answers stand for those that the judge has given no scores")
   func withoutScores() throws {
     var asked = questions(30, "description", learned: true)

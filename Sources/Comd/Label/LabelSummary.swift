@@ -132,7 +132,7 @@ public struct LabelSummary: Codable, Sendable {
     let basis = [decisive.map(certificateSentence), costSentence, correctionSentence]
     let verdict = BriefVerdict(
       findings: findings(out: out), basis: Set(basis.compactMap(\.self)), nextSteps: nextSteps,
-      usage: ["student: \(student)"], runFolder: runFolder)
+      student: student, runFolder: runFolder)
     return verdict.text
   }
 

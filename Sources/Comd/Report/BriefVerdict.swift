@@ -20,8 +20,10 @@ struct BriefVerdict {
   var nextSteps: [String]
   /// A remark on the next steps.
   var footnote: String?
-  /// The lines that say where the student is, and how to use it.
-  var usage: [String]
+  /// The student's folder.
+  var student: String?
+  /// The command that uses the student, in the parts between which a line may break.
+  var command: [String] = []
   var runFolder: String
 
   var text: String {
@@ -65,11 +67,30 @@ struct BriefVerdict {
       }
       lines += footnote.map { Self.wrapped($0, toWidth: Self.columnsMax) } ?? []
     }
-    return lines + ["", "full report: comd report \(shellWord(runFolder))"] + usage
+    lines += ["", "full report: comd report \(shellWord(runFolder))"]
+    if let student { lines.append("student: \(student)") }
+    return lines + commandLines
   }
 
-  /// The lines that the screen needs for a line of text. Paths and commands are never broken, so
-  /// that they can be copied.
+  /// A long command continues after a backslash, so that it can still be pasted into a shell.
+  private var commandLines: [String] {
+    guard let first = command.first else { return [] }
+    let continuation = " \\"
+    var lines = ["to use it: \(first)"]
+    for part in command.dropFirst() {
+      let joined = lines[lines.count - 1] + " " + part
+      if joined.count + continuation.count <= Self.columnsMax {
+        lines[lines.count - 1] = joined
+      } else {
+        lines[lines.count - 1] += continuation
+        lines.append("  " + part)
+      }
+    }
+    return lines
+  }
+
+  /// The lines that the screen needs for a line of text. Paths and commands in backticks are never
+  /// broken, so that they can be copied.
   private static func height(of line: String) -> Int {
     max(1, (line.count + columnsMax - 1) / columnsMax)
   }

@@ -21,7 +21,8 @@ extension InstructionVerdict {
       return (isOpen ? [more] : []) + adviceOnWeakSkills
     case .worse:
       return []
-    case .unmeasured:
+    // With fewer questions, no judge would be enough.
+    case .unmeasured where overall.questions >= Self.judgedSampleMin:
       return [
         "In a new --dir, ask for short answers, or use a higher --max-teacher-requests and a "
           + "teacher that can judge (or `models.judge`)."
@@ -31,7 +32,7 @@ extension InstructionVerdict {
         "Check in report.html that the teacher's answers depend on the image. If they do, try more "
           + "images and a higher --max-teacher-requests, or a higher --resolution, in a new --dir."
       ]
-    case .tooFewQuestions, .uncontrolled, .unchanged:
+    case .unmeasured, .tooFewQuestions, .uncontrolled, .unchanged:
       return [
         "For a clearer result, add images and raise --max-teacher-requests, which gives more "
           + "training and validation questions. Give that run a new --dir."

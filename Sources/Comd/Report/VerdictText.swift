@@ -5,14 +5,12 @@ import ComdTasks
 
 /// What a run prints last: its verdict, on one screen.
 package func resultText(_ report: RunReport, runFolder: String) -> String {
-  guard let verdict = report.verdict else {
-    return briefInstructionVerdict(report, runFolder: runFolder).text
-  }
-  let usage = report.student.map { student in
-    let command = "comd predict \(shellWord(student.path)) IMAGES --out answers.jsonl"
-    return ["student: \(student.path)", "to use it: \(command)\(report.deviceFlag)"]
-  }
-  return verdict.brief(usage: usage ?? [], runFolder: runFolder).text
+  var verdict =
+    report.verdict?.brief(runFolder: runFolder)
+    ?? briefInstructionVerdict(report, runFolder: runFolder)
+  verdict.student = report.student?.path
+  verdict.command = report.studentCommand
+  return verdict.text
 }
 
 /// What a run reports before its verdict: what it has skipped, whom it has excluded, and its cost.
@@ -31,16 +29,9 @@ private func briefInstructionVerdict(_ report: RunReport, runFolder: String) -> 
     + "a warning says so. Otherwise, see --validation-size (`data.validation_size`)."
   let verdict = report.instructionVerdict
   let result = verdict?.result ?? [noVerdict]
-  let usage = report.student.map {
-    [
-      "student: \($0.path)",
-      "to use it: comd generate --model \(shellWord($0.path)) --image IMAGE --prompt QUESTION"
-        + report.deviceFlag,
-    ]
-  }
   return BriefVerdict(
     findings: result + benchmarkSentences(report) + (verdict?.qualifications ?? []),
-    basis: Set(result), nextSteps: verdict?.advice ?? [], usage: usage ?? [], runFolder: runFolder)
+    basis: Set(result), nextSteps: verdict?.advice ?? [], runFolder: runFolder)
 }
 
 // The layout of a verdict in the terminal. `VerdictWording` has its sentences.
@@ -49,7 +40,7 @@ extension Verdict {
   /// More classes than this are listed only in the report page.
   static let rowsMax = 20
 
-  func brief(usage: [String], runFolder: String) -> BriefVerdict {
+  func brief(runFolder: String) -> BriefVerdict {
     let speeds = [slownessSentence, speedSentence].compactMap(\.self)
     // A fallback is the quickest remedy, but a student that is good enough needs none.
     let fallback = wording.fallback.isEmpty ? [] : [wording.fallback.joined(separator: " ")]
@@ -57,7 +48,7 @@ extension Verdict {
       findings: [wording.headline] + wording.evidence + details.notes + speeds,
       basis: Set(wording.basis),
       nextSteps: outcome == .goodEnough ? adviceSentences + fallback : fallback + adviceSentences,
-      footnote: advice.isEmpty ? nil : reuseSentence, usage: usage, runFolder: runFolder)
+      footnote: advice.isEmpty ? nil : reuseSentence, runFolder: runFolder)
   }
 
   /// The whole verdict, as `comd report` prints it.
@@ -142,6 +133,15 @@ extension Verdict {
 }
 
 extension RunReport {
-  /// What a command needs to run the student in the engine that has validated it.
-  var deviceFlag: String { torch.map { " --device \($0.device)" } ?? "" }
+  /// The parts of a command that runs the student in the engine that has validated it. Empty
+  /// without a student.
+  fileprivate var studentCommand: [String] {
+    guard let student else { return [] }
+    let model = shellWord(student.path)
+    let command =
+      verdict == nil
+      ? ["comd generate", "--model \(model)", "--image IMAGE", "--prompt QUESTION"]
+      : ["comd predict", model, "IMAGES", "--out answers.jsonl"]
+    return command + (torch.map { ["--device \($0.device)"] } ?? [])
+  }
 }
