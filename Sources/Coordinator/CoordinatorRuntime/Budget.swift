@@ -118,12 +118,17 @@ package struct Budget: Sendable {
       if sent >= limit { throw .limit(.requests(sent: sent, limit: limit)) }
     }
     guard let amount else { return }
+    let all = totals.values.reduce(into: TokenUsage()) { $0 += $1.usage }
     var cost = 0.0
     var before = 0.0
     for role in ModelRole.allCases {
       guard let price = prices[role], var used = totals[role]?.usage else { continue }
       // Until an answer has arrived, only requests that were killed lack their usage.
       if used.isUnknown, totals[role]?.answers != 0 { throw .uncounted(role) }
+      // A role has no usage of its own before its first reply, but its requests are not free.
+      if used.promptTokensMost == 0 {
+        used += TokenUsage(most: (all.promptTokensMost, all.replyTokensMost))
+      }
       let own = price.cost(of: used) ?? 0
       if role == asking { used.release() }
       cost = cost + own

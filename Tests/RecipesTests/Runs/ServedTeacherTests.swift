@@ -122,6 +122,34 @@ struct ServedTeacherTests {
     OfflineState(RunFolder(path: cluster.folder + "/run"))
   }
 
+  @Test("expects the judge's first requests to cost as much as the teacher's most expensive one")
+  func firstRequestsOfRole() async throws {
+    struct Unused: Backend {
+      let capacity = 1
+      func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+        throw CancellationError()
+      }
+    }
+    let server = try ScriptedServer { _, _ in .json("{}") }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    var settings = try RunSettings.load(file: cluster.config)
+    settings.budget = 30
+    let budget = Budget(settings, store: try RunStore(folder: cluster.folder + "/run"))
+    try await budget.backend(Unused(), as: .teacher).counting {
+      try await requestMeter?.reserve()
+      requestMeter?.settle(TokenUsage(requests: 1, promptTokens: 7))
+    }
+
+    await #expect(throws: Budget.End.self) {
+      try await budget.backend(Unused(), as: .judge).counting {
+        for _ in 0..<20 { try await requestMeter?.reserve() }
+      }
+    }
+    #expect(try budget.ledger.totals()[.judge]?.usage.requests == 3)
+  }
+
   @Test("starts even if the teacher spends the probe's one token on reasoning")
   func thinking() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("<think>", finish: "length")) }
