@@ -35,10 +35,13 @@ STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 TIMEOUT = 7200
 TRAINING_IMAGES = 400
 VALIDATION_IMAGES = 30
+DEFAULT_SEED = 1
 ARMS = ["cpu:auto", "cpu:f32", "torch-cpu:f32"]
 
 
-def write_config(run, task, url, device, validation_size, precision="auto", **finetune):
+def write_config(
+    run, task, url, device, validation_size, precision="auto", seed=DEFAULT_SEED, **finetune
+):
     control, bulk = (f"tcp://127.0.0.1:{port}" for port in launcher.free_ports(2))
     config = {
         "device": device,
@@ -48,7 +51,7 @@ def write_config(run, task, url, device, validation_size, precision="auto", **fi
             "student": {"path": STUDENT, "resolution": 512, "precision": precision},
         },
         "data": {"images": str(task / "train"), "validation_size": validation_size},
-        "method": {"max_teacher_requests": TRAINING_IMAGES + validation_size},
+        "method": {"max_teacher_requests": TRAINING_IMAGES + validation_size, "seed": seed},
         "task": json.loads((task / "task.json").read_text()) | {"group_by": "none"},
         "finetune": {"num_train_epochs": 1, "batch_size": 8} | finetune,
     }
@@ -122,13 +125,13 @@ def with_interval(values):
     return [round(100 * value, 1) for value in (statistics.fmean(values), lower, upper)]
 
 
-def accuracy(new_run, task, url, arms):
+def accuracy(new_run, task, url, arms, seeds):
     labels = {pathlib.Path(x["image"]).name: x["answer"] for x in read_lines(task / "test.jsonl")}
     majority = max(collections.Counter(labels.values()).values()) / len(labels)
     environment = os.environ | {"COMD_PYTHON": sys.executable}
-    for device, precision in arms:
+    for seed, (device, precision) in itertools.product(seeds, arms):
         with new_run() as run:
-            write_config(run, task, url, device, VALIDATION_IMAGES, precision, min_steps=0)
+            write_config(run, task, url, device, VALIDATION_IMAGES, precision, seed, min_steps=0)
             run.start_local(1, env=environment)
             report = run.finish(TIMEOUT)
             out = run.folder / "answers.jsonl"
@@ -140,6 +143,7 @@ def accuracy(new_run, task, url, arms):
         yield {
             "device": device,
             "precision": card["precision"],
+            "seed": seed,
             "accuracy": with_interval(grades),
             "majority": round(100 * majority, 1),
             "test_images": len(labels),
@@ -157,12 +161,13 @@ def main():
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
     parser.add_argument("--arms", nargs="+", default=ARMS, metavar="DEVICE:PRECISION")
+    parser.add_argument("--seeds", nargs="+", type=int, default=[DEFAULT_SEED], metavar="SEED")
     arguments = parser.parse_args()
     arms = [arm.rsplit(":", 1) for arm in arguments.arms]
     measurements = {
         "overhead": overhead,
         "speed": speed,
-        "accuracy": functools.partial(accuracy, arms=arms),
+        "accuracy": functools.partial(accuracy, arms=arms, seeds=arguments.seeds),
     }
     task = arguments.task.resolve()
     rows = read_lines(task / "train.jsonl")
