@@ -15,7 +15,7 @@ from unittest import mock
 
 from comd._engine import devices, errors
 from comd._engine.server import PROTOCOL_VERSION, Server, decode
-from launcher import TOP
+from launcher import TOP, call
 from support import needs
 
 if importlib.util.find_spec("peft"):
@@ -241,6 +241,22 @@ class ModelTests(unittest.TestCase):
     def assert_refused(self, reason):
         with self.assertRaisesRegex(errors.UnsupportedModelError, reason):
             self.server.self_test(self.folder, "f32")
+
+    def test_the_built_in_student_passes_the_self_test_with_its_small_vocabulary(self):
+        call("comd", "shapes", "tutorial", "--out", self.folder / "tutorial")
+        report = self.server.self_test(self.folder / "tutorial/student", "f32")["report"]
+        self.assertRegex(report, r"(?m)^loss mask: +only '<unk> <unk> </s>' is trained$")
+
+    def test_llava_needs_no_processor_settings_beside_those_of_its_images(self):
+        def inputs(folder):
+            processor = models.load_processor(folder)
+            return processor(text="<image>", images=Image.new("RGB", (16, 16)))["input_ids"]
+
+        older = shutil.copytree(FIXTURES / "llava-chat", self.folder / "older")
+        settings = json.loads((older / "processor_config.json").read_text())
+        (older / "processor_config.json").unlink()
+        (older / "preprocessor_config.json").write_text(json.dumps(settings["image_processor"]))
+        self.assertEqual(inputs(older), inputs(FIXTURES / "llava-chat"))
 
     def test_pickled_weights_are_refused(self):
         weights = self.folder / "model.safetensors"

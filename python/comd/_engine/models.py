@@ -193,7 +193,20 @@ def load_processor(folder: Path) -> Any:
         raise UnsupportedModelError("it has no chat template: use its instruction-tuned version")
     if processor.tokenizer.pad_token is None:
         processor.tokenizer.pad_token = processor.tokenizer.eos_token
+    if isinstance(processor, transformers.LlavaProcessor) and processor.patch_size is None:
+        set_image_token_count(processor, load_config(folder))
     return processor
+
+
+def set_image_token_count(processor: Any, config: Any) -> None:
+    """Takes from a LLaVA model's config what its processor needs to count an image's tokens.
+
+    Older checkpoints and the built-in models have no processor_config.json that says so.
+    """
+    processor.patch_size = config.vision_config.patch_size
+    processor.vision_feature_select_strategy = config.vision_feature_select_strategy
+    has_class_token = not config.vision_config.model_type.startswith("siglip")
+    processor.num_additional_image_tokens = int(has_class_token)
 
 
 def load_network(folder: Path, device: Any, precision: str) -> Any:

@@ -113,7 +113,10 @@ def check_loss_mask(batcher: Batcher) -> str:
     prompt = batcher.chat.prompt(example.messages)
     answer = batcher.chat.answer(prompt, example.answer, is_truncated=False)
     text = model.tokenizer.decode(answer[:-1])
-    require(text.strip() == example.answer, f"{text!r} is trained instead of {example.answer!r}")
+    # A vocabulary of whole words, such as that of the built-in models, may lack the example's.
+    tokens = model.tokenizer.encode(example.answer, add_special_tokens=False)
+    wanted = model.tokenizer.decode(tokens).strip()
+    require(text.strip() == wanted, f"{text!r} is trained instead of {wanted!r}")
 
     inputs = batcher.process([prompt], IMAGES)
     labels = torch.tensor(answer)
