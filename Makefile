@@ -1,12 +1,19 @@
 # Development tasks. `make help` lists them.
 SHELL := /bin/bash
 IMPORT_CHECK := --explicit-target-dependency-import-check error
+# Only the modules that Package.swift marks as hot are optimized. Each is compiled in one job.
+ONONE := -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo
+# Backtraces and profilers need only line tables; full debug info would slow down the build.
+SHIPPED := -c release $(IMPORT_CHECK) $(ONONE) -Xswiftc -gline-tables-only -Xcc -gline-tables-only
 # The binary and its tests use the same flags, so that they share one build. By default, `swift
 # test` would add -enable-testing again and recompile everything.
-# Backtraces and profilers need only line tables; full debug info would slow down the build.
-RELEASE := -c release $(IMPORT_CHECK) -Xswiftc -enable-testing -Xswiftc -gline-tables-only -Xcc -gline-tables-only
+RELEASE := $(SHIPPED) -Xswiftc -enable-testing
 TESTS := $(RELEASE) --disable-testable-imports
 COMD := .build/release/comd
+# What the packages contain. -enable-testing would keep its internal symbols alive.
+SHIPPED_COMD := .build/shipped/release/comd
+# Prints the time of the command that follows it.
+stage = TIMEFORMAT='== $(1): %0R s, with %0U s of user and %0S s of system time'; time
 # .build/venv-NAME has the Python packages of scripts/requirements/NAME.txt.
 VENV := .build/venv
 RUFF := $(VENV)-lint/bin/ruff
@@ -18,7 +25,13 @@ BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratc
 TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
-.PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
+# What the runs of tests record about themselves stays out of the home folder.
+export XDG_STATE_HOME := $(CURDIR)/.build/state
+
+# THOROUGH=1 gives simulations and repeated trials all of their seeds.
+export COMD_THOROUGH = $(THOROUGH)
+
+.PHONY: help packages shipped build dev test test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
 	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install test-fresh-clone \
 	site references llama-cpp ollama transformers kubernetes tensorboard arm64 pure-wheel
 
@@ -26,10 +39,14 @@ help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 packages: ## install missing Debian packages
-	@scripts/packages.sh
+	@$(call stage,Debian packages) scripts/packages.sh
 
 build: packages ## build the release binary, .build/release/comd
-	swift build $(RELEASE) --product comd
+	@$(call stage,Swift packages) swift package resolve
+	@$(call stage,compiling comd) swift build $(RELEASE) --product comd
+
+shipped: packages
+	@$(call stage,compiling comd) swift build $(SHIPPED) --scratch-path .build/shipped --product comd
 
 dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks and simulation
 	swift build $(RELEASE) --product comd-dev
@@ -42,11 +59,14 @@ test: export COMPILE_FUZZ_TARGETS = 1
 test test-package: export PYTHONDONTWRITEBYTECODE =
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	@command -v curl >/dev/null || scripts/packages.sh curl
-	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip 'SimulationTests')
-	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter 'SimulationTests')
-	$(if $(ONLY),,scripts/recovery.py --comd $(COMD) --seeds 1..2)
-	$(if $(ONLY),,$(BUILD_EXAMPLE))
-	$(if $(ONLY),,$(TEST_PACKAGE))
+	@$(call stage,compiling the tests) swift build $(RELEASE) --build-tests
+	@$(call stage,Swift tests) swift test $(TESTS) --skip-build $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
+ifndef ONLY
+	@$(call stage,simulations) swift test $(TESTS) --skip-build --filter '^SimulationTests'
+	@$(call stage,recovery) scripts/recovery.py --comd $(COMD) --seeds 1..$(if $(THOROUGH),2,1)
+	@$(call stage,compiling the example) $(BUILD_EXAMPLE)
+	@$(call stage,Python module and documents) $(TEST_PACKAGE)
+endif
 
 test-tools: $(VENV)-test/ready ## install PyTorch, datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
 	@scripts/packages.sh ffmpeg
@@ -57,9 +77,9 @@ test-package: build ## test the Python module, the Swift example, README's comma
 
 test-python: ## run the unit tests of the Python scripts
 	@command -v python3 >/dev/null || scripts/packages.sh python3
-	python3 -m unittest discover -s scripts
-	python3 -m unittest discover -s Benchmarks/experiments
-	python3 -m unittest discover -s Benchmarks/loop
+	@$(call stage,tests of scripts) python3 -m unittest discover -s scripts
+	@$(call stage,tests of Benchmarks/experiments) python3 -m unittest discover -s Benchmarks/experiments
+	@$(call stage,tests of Benchmarks/loop) python3 -m unittest discover -s Benchmarks/loop
 
 demo: build ## run competitive distillation on the built-in Shapes dataset
 	@scripts/demo.sh $(COMD)
@@ -69,8 +89,7 @@ docs: references $(VENV)-docs/ready ## regenerate references and screenshots, an
 	$(VENV)-docs/bin/python scripts/screenshots.py --comd $(COMD)
 	$(MAKE) site
 
-references: dev ## regenerate the pages and tables of docs/ that quote comd's output
-	scripts/tables.py --comd-dev $(COMD)-dev docs/training.md
+references: build ## regenerate the references, and the keywords of the Python module
 	scripts/references.py --comd $(COMD)
 
 site: $(VENV)-docs/ready ## build the site from docs/ as it is: .build/site
@@ -83,11 +102,12 @@ $(VENV)-%/ready: scripts/requirements/%.txt
 	$(@D)/bin/python -m pip install --quiet --no-compile -r $<
 	@touch $@
 
-lint: $(VENV)-lint/ready ## check the formatting of Swift and Python, and lint both
+lint: $(VENV)-lint/ready $(VENV)-test/ready ## check the formatting of Swift and Python, lint both, and check new source files
 	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict Examples/extending
 	$(RUFF) format --check
 	$(RUFF) check
 	$(VENV)-lint/bin/mypy --strict --ignore-missing-imports --cache-dir .build/mypy python/comd
+	$(VENV)-lint/bin/python scripts/lint_new.py --python $(VENV)-test/bin/python
 	@if command -v actionlint >/dev/null; then actionlint; \
 		else echo "actionlint is not installed, so the workflows are not checked"; fi
 
@@ -160,19 +180,20 @@ dashboard: build $(VENV)-browser/ready ## test the dashboard, `comd review` and 
 monitoring: ## test the example alerts and Grafana dashboard with Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))
 
-bench: dev ## benchmark comd against its peers and write Benchmarks/RESULTS.md (ROWS="prefill decode", QUICK=1)
+bench: dev ## benchmark comd against its peers (ROWS="prefill decode", QUICK=1)
 	@Benchmarks/peers/setup.sh
 	@python3 Benchmarks/run.py --comd $(COMD) $(if $(QUICK),--quick) $(ROWS)
 
+check: THOROUGH = 1
 check: lint site test-tools test sanitize fuzz simulate damage recovery hostile ## run all pre-release checks
 
-package: build ## build a Debian package for machines without Swift: dist/comd_*.deb
+package: shipped ## build a Debian package for machines without Swift: dist/comd_*.deb
 	@scripts/packages.sh chrpath dpkg-dev python3
-	@scripts/package-deb.sh $(COMD) dist
+	@scripts/package-deb.sh $(SHIPPED_COMD) dist
 
-wheel: build $(VENV)-wheel/ready ## build a wheel with the program and the Python module: dist/comd-*.whl
+wheel: shipped $(VENV)-wheel/ready ## build a wheel with the program and the Python module: dist/comd-*.whl
 	@scripts/packages.sh bzip2 cmake dpkg-dev g++ libbrotli-dev libnghttp2-dev libsodium-dev pkgconf
-	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-wheel.sh $(COMD) dist
+	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-wheel.sh $(SHIPPED_COMD) dist
 
 pure-wheel: $(VENV)-wheel/ready ## build the Python module alone, for any platform: dist/pure/comd-*.whl
 	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-pure-wheel.sh dist/pure

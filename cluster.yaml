@@ -17,7 +17,7 @@ models:
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
     # chat_template: own
     # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
-    # run keeps its first choice. See docs/generation.md. One of: auto, f32, bf16, int8, w8a8.
+    # run keeps its first choice. See docs/models.md. One of: auto, f32, bf16, int8, w8a8.
     # precision: auto
     # Downscale this model's images to at most this many pixels on the longer side, or keep the
     # `original` size. With auto, that is 512 if the answers are classes, and otherwise 1024.
@@ -41,7 +41,7 @@ models:
   # HuggingFaceTB/SmolVLM-256M-Instruct.
   # student:
     # Makes the student a classifier, for which comd compares these vision encoders. See
-    # docs/classifier.md. Default: auto, if no student is named and the answers are classes.
+    # docs/tasks.md. Default: auto, if no student is named and the answers are classes.
     # encoder:
     # A Hugging Face folder, or a Hub model ID (OWNER/NAME@REVISION). A GGUF file sees images only
     # if `comd model convert` has written it.
@@ -150,7 +150,7 @@ method:
   # instructions than the limit covers, or if comd chooses several iterations for a classifier;
   # otherwise random.
   # selection:
-  # How many candidates the student scores for each selected one. See docs/selection.md.
+  # How many candidates the student scores for each selected one. See docs/open-ended.md.
   # candidates_per_answer:
   # The seed of the split, of training and of sampling.
   # seed: 1
@@ -165,8 +165,8 @@ method:
   # answers: teacher
   # How answers are scored: from the judge's logprobs (expected), from its reply (written), by
   # its pairwise preference, or by rules without a judge (agreement). If this is unset, short
-  # answers are compared directly, and long ones get expected scores. See docs/judging.md. One
-  # of: expected, preference, written, agreement. Default: expected with models.judge.
+  # answers are compared directly, and long ones get expected scores. See docs/open-ended.md.
+  # One of: expected, preference, written, agreement. Default: expected with models.judge.
   # scores:
   # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
   # this threshold (eq. 6 of the paper).
@@ -203,7 +203,7 @@ method:
 
 engine:
   # A command that workers run for inference instead of the native engine, such as `vllm serve
-  # {model} --port {port}`. See docs/endpoints.md.
+  # {model} --host 127.0.0.1 --port {port}`. See docs/gpu.md.
   # serve:
   # A command that a worker runs for fine-tuning instead of the native engine, such as `torchrun
   # train.py --model {model} --data {data} --out {out}`.

@@ -6,7 +6,6 @@ hooks: [scripts/site_links.py]
 validation: { omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn }
 not_in_nav: |
   /repository/
-  /log/
 theme:
   name: material
   font: false
@@ -25,55 +24,36 @@ plugins:
           paths: [python]
           options: { show_source: false, show_root_toc_entry: false, members_order: source }
 nav:
-  - Overview: index.md
-  - Installation: install.md
-  - Tutorial: tutorial.md
-  - Troubleshooting: troubleshooting.md
-  - A student for a task:
-      - tasks.md
-      - verdict.md
-      - classifier.md
-      - onnx.md
-      - pixels.md
-      - Batch inference: predict.md
-      - Swift: library.md
-      - Python: python.md
-      - serving.md
-  - A labeled folder:
-      - labeling.md
-      - human-teacher.md
-      - video.md
-  - Competitive distillation:
-      - Open-ended instructions: open-ended.md
-      - judging.md
-      - Active learning: selection.md
-      - paper.md
-  - Operations:
-      - operations.md
-      - training.md
+  - Getting started:
+      - Overview: index.md
+      - Installation: install.md
+      - Tutorial: tutorial.md
+      - Troubleshooting: troubleshooting.md
+  - Guides:
+      - Open-ended distillation: open-ended.md
+      - A student for one task: tasks.md
+      - Labeling: labeling.md
+      - Using a student: predict.md
+      - Python and Swift: python.md
+  - Models and data:
+      - Models: models.md
+      - Endpoints: endpoints.md
       - GPUs: gpu.md
-      - dashboard.md
-      - reliability.md
-      - security.md
+      - Data: data.md
+  - Clusters:
+      - Running a cluster: operations.md
+      - Training settings: training.md
+      - Security: security.md
   - Reference:
-      - reference/commands.md
-      - reference/settings.md
-      - reference/python.md
-      - models.md
-      - endpoints.md
-      - servers.md
-      - agreement.md
-      - data.md
-      - glossary.md
-      - repository/CHANGELOG.md
-  - Results:
-      - results.md
-      - Benchmarks: repository/Benchmarks/RESULTS.md
-      - log/README.md
-  - Design:
-      - repository/ARCHITECTURE.md
-      - scheduling.md
-      - generation.md
-      - training-protocol.md
-      - extending.md
-      - adding-a-model.md
+      - Commands: reference/commands.md
+      - Settings: reference/settings.md
+      - Python: reference/python.md
+      - Limits: limits.md
+      - Changelog: repository/CHANGELOG.md
+  - Background:
+      - The paper: paper.md
+      - Results: results.md
+  - Development:
+      - Architecture: repository/ARCHITECTURE.md
+      - Contributing: repository/CONTRIBUTING.md
+      - Extending comd: extending.md

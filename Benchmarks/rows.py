@@ -1,6 +1,19 @@
 """The benchmark definitions. Each row is a workload, with comd, its peers and target ratios.
 
 A side has variants, such as precisions. Each is run once, and the fastest is measured.
+
+Both sides do the same work:
+
+- Training is a forward and backward pass without an optimizer step. In `w8a8`, comd multiplies by
+  the frozen weights in 8 bits, so its gradient is less exact than the peer's.
+- Prefill computes logits only for the last token. Decode excludes the prefill time.
+- SmolVLM-256M's vision encoder has its real weights, and includes the projector. "Cosine" compares
+  its image tokens with those of the same program in f32. OpenVINO's int8 is calibrated by NNCF.
+- llama.cpp loads the same GGUF file, and CTranslate2 the same weights, dequantized and converted.
+  llama.cpp encodes each image twice for a SmolVLM with one tile, and PyPI's build of its server
+  uses at most AVX2.
+- A model's "shape" has random weights. A VLM's throughput counts only text tokens, but its time
+  includes the image.
 """
 
 import dataclasses

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Benchmarks comd against its peers, and writes RESULTS.md.
+"""Benchmarks comd against its peers, and prints their throughputs.
 
-usage: run.py [--comd FILE] [--rounds N] [--quick] [--report-only] [ROW...]
+usage: run.py [--comd FILE] [--rounds N] [--quick] [--report FILE] [ROW...]
 
 ROW is a prefix of row names, such as `decode` or `train-f32`; the default is all rows. Each round
 runs one process of each program, sequentially and on the same cores, so that noise affects all of
 them alike. Each process warms up before it is timed. Results replace the row's earlier ones in
-results.jsonl, from which RESULTS.md is generated.
+.build/bench/results.jsonl, and results.md beside it has the full report. results.jsonl in this
+script's folder has the measurements of docs/results.md.
 
 $COMD_PYTHON runs the peers (default: .build/peers/bin/python, created by peers/setup.sh).
 $COMD_MODELS_DIR holds the models and $COMD_DATA_DIR the images. Missing files are reported.
@@ -28,6 +29,7 @@ import rows
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent
+RESULTS = TOP / ".build/bench/results.jsonl"
 PROCESS_SECONDS_MAX = 900
 SMOLVLM = "HuggingFaceTB/SmolVLM-256M-Instruct"
 # A converted model must reproduce comd's greedy continuation of this text.
@@ -238,13 +240,14 @@ def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--threads", type=int, default=2, help="for multi-threaded rows")
     parser.add_argument("--quick", action="store_true", help="one round")
-    parser.add_argument("--report-only", action="store_true", help="only regenerate RESULTS.md")
+    parser.add_argument(
+        "--report", type=pathlib.Path, help="only print the report of these results"
+    )
     chosen = parser.parse_args()
+    if chosen.report:
+        return print(results.report(results.read(chosen.report)))
     places = Places(chosen.comd)
     every = rows.all_rows(places, min(chosen.threads, len(os.sched_getaffinity(0))))
-    titles = {row.name: row.work for row in every}
-    if chosen.report_only:
-        return results.write(HERE / "results.jsonl", HERE / "RESULTS.md", titles)
     wanted = [
         row
         for row in every
@@ -263,6 +266,8 @@ def main():
         assemble_judge(places)
     if any(places.smolvlm in row.needs for row in wanted):
         fetch_smolvlm(places)
+    RESULTS.parent.mkdir(parents=True, exist_ok=True)
+    measured_now = []
     for row in wanted:
         missing = [file for file in row.needs if not pathlib.Path(file).exists()]
         if missing:
@@ -270,9 +275,12 @@ def main():
             lines = [results.absent(row, missing[0])]
         else:
             lines = measure_row(places, row, 1 if chosen.quick else chosen.rounds)
-        results.keep(HERE / "results.jsonl", lines, [row.name for row in every])
-    results.write(HERE / "results.jsonl", HERE / "RESULTS.md", titles)
-    say(f"wrote {HERE / 'RESULTS.md'}")
+        results.keep(RESULTS, lines, [row.name for row in every])
+        measured_now += lines
+    print(results.throughput(measured_now))
+    page = RESULTS.with_suffix(".md")
+    page.write_text(results.report(results.read(RESULTS)))
+    say(f"wrote {page}")
 
 
 main()

@@ -14,7 +14,7 @@ data:
   images: ../models/real-text/data/images            # no images: the dataset is text-only
   max_instructions: 500                              # the full dataset takes about a day
 prompts: real-text/prompts
-# A judge this small is better at pairwise comparison than at scoring: see docs/judging.md.
+# A judge this small is better at pairwise comparison than at scoring: see docs/open-ended.md.
 method: { iterations: 2, scores: preference,
           max_teacher_requests: none, seed: 1 }
 max_new_tokens: { answer: 16, judge: 16, instruction: 160 }

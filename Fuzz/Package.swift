@@ -25,8 +25,8 @@ let package = Package(
   targets: [
     fuzzer("FuzzGGUF", modules: "ComdFormats"), fuzzer("FuzzSafetensors", modules: "ComdFormats"),
     fuzzer("FuzzTokenizer", modules: "ComdFormats"), fuzzer("FuzzImages", modules: "ComdFormats"),
-    fuzzer("FuzzWire", modules: "ComdWireFormat"),
-    fuzzer("FuzzHTTP", modules: "ComdHTTP", nio: ["NIOCore", "NIOEmbedded"]),
-    fuzzer("FuzzChat", modules: "ComdChatServer", "ComdEndpoints", "ComdHTTPClient"),
+    fuzzer("FuzzWire", modules: "ComdWire"),
+    fuzzer("FuzzHTTP", modules: "ComdServer", nio: ["NIOCore", "NIOEmbedded"]),
+    fuzzer("FuzzChat", modules: "ComdServer", "ComdClients"),
   ]
 )

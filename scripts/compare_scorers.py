@@ -124,7 +124,7 @@ draw = random.Random(1)
 
 
 def varied(text):
-    """The text as a model or another annotator might write it."""
+    """The text in another spelling that a model might use."""
     for _ in range(draw.randrange(3)):
         at = draw.randrange(len(text) + 1)
         text = draw.choice(

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests the dashboard in a real browser.
 
-usage: dashboard.py [--comd FILE | --url http://localhost:7780 [--key KEY]] [--screenshots FOLDER]
+usage: dashboard.py [--comd FILE | --url http://localhost:7780 --key KEY] [--screenshots FOLDER]
 
 With --comd, it starts a run with three workers and kills one of them. With --url, it only reads an
 existing dashboard. With neither, it uses mock runs (dashboard_mock.py), and also tests what would

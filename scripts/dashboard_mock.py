@@ -16,7 +16,7 @@ import time
 import urllib.parse
 import zlib
 
-FILES = pathlib.Path(__file__).resolve().parent.parent / "Sources/Coordinator/CPages/files"
+FILES = pathlib.Path(__file__).resolve().parent.parent / "Sources/CommandLine/CPages/files"
 SCREENS = ["/", "/examples", "/workers", "/history"]
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript",
          ".svg": "image/svg+xml", ".txt": "text/plain"}  # fmt: skip
@@ -273,7 +273,7 @@ def lead(scores):
 def serve(data="usual", key=None, port=0):
     """Returns a local server for a mock run, which is available as `server.run`.
 
-    With `key`, requests must be authenticated, as remote requests to a coordinator must.
+    With `key`, requests must be authenticated, as those to a real dashboard must.
     """
     run = Run(data)
 

@@ -11,10 +11,10 @@ put swift <"$swift/../../../share/swift/LICENSE.txt"
 # Foundation contains ICU, but the toolchain does not have its license.
 cat /usr/share/doc/libicu[0-9]*/copyright | put icu
 put stb </usr/share/doc/libstb-dev/copyright
-put dygraphs <Sources/Coordinator/CPages/files/dygraph.LICENSE.txt
-put llhttp <.build/checkouts/swift-nio/Sources/CNIOLLHTTP/LICENSE
+put dygraphs <Sources/CommandLine/CPages/files/dygraph.LICENSE.txt
+put llhttp <.build/shipped/checkouts/swift-nio/Sources/CNIOLLHTTP/LICENSE
 shopt -s nullglob
-for dependency in .build/checkouts/*; do
+for dependency in .build/shipped/checkouts/*; do
   cat "$dependency"/{LICENSE,NOTICE}* | put "${dependency##*/}"
 done
 echo "Yams contains LibYAML: Copyright 2006-2020 Kirill Simonov, same license." >>"$folder/Yams"

@@ -22,6 +22,8 @@ ENVIRONMENT = {
     "COMD_MATMUL": "The matmul backend: native (the default) or openblas. "
     "On CPUs for which comd has no SIMD kernels, openblas is the default if it is "
     "installed.",
+    "XDG_STATE_HOME": "Its subfolder comd has the lists of your students' training images, and a "
+    "record of which keys are yours (default: ~/.local/state).",
 }
 FILES = {
     "/etc/comd/NAME.access": "The access file of the service comd-worker@NAME.",

@@ -47,7 +47,7 @@ install -m 755 -t "$root/DEBIAN" deploy/debian/{postinst,prerm}
 
 install -m 644 -t "$share/doc/comd" {README,CHANGELOG,ARCHITECTURE,CONTRIBUTING,SECURITY}.md
 # The documentation and the files that it links to, except the sources.
-cp -r --parents docs deploy Examples Benchmarks/RESULTS.md "$share/doc/comd"
+cp -r --parents docs deploy Examples "$share/doc/comd"
 chmod -R u=rwX,go=rX "$share/doc/comd"
 put "$share/doc/comd/copyright" <deploy/debian/copyright
 scripts/licenses.sh "$build" "$licenses"

@@ -75,6 +75,7 @@ class Server(http.server.ThreadingHTTPServer):
         self.lock = threading.Lock()
         self.faults = {}
         self.requests = collections.Counter()
+        self.rejections = collections.Counter()
         self.cost = collections.Counter()
         self.has_refused = False
 
@@ -94,6 +95,8 @@ class Server(http.server.ThreadingHTTPServer):
             self.requests[key] += 1
         if status == 200:
             self.cost[key] += 1
+        if status == 400:
+            self.rejections[key] += 1
         if kind == "refuses":
             self.has_refused = True
             return status, "I can't help with that."
@@ -318,9 +321,11 @@ class User:
         requests = collections.Counter()
         cost = collections.Counter()
         for key, folder, limit, budget in self.commands:
-            requests[folder] += self.server.requests[key]
+            # A rejected request has not reached the model.
+            counted = self.server.requests[key] - self.server.rejections[key]
+            requests[folder] += counted
             cost[folder] += self.server.cost[key]
-            if self.server.requests[key] and requests[folder] > limit:
+            if counted and requests[folder] > limit:
                 raise self.run.error(f"{requests[folder]} requests exceed {limit}", key)
             if budget and self.server.cost[key] and cost[folder] > budget:
                 raise self.run.error(f"a cost of {cost[folder]} exceeds {budget}", key)

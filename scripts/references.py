@@ -5,6 +5,7 @@ The sources are the program's help and its table of settings.
 """
 
 import argparse
+import collections
 import html
 import itertools
 import json
@@ -37,42 +38,110 @@ def syntax(argument):
     return flag if argument["kind"] == "flag" else f"{flag} {value}"
 
 
-def command_blocks(command, name, described):
-    """`described` has the first command of each option so far. A command that shares three or more
-    links to it.
-    """
+def link(text, key, page=""):
+    return f"[`{text}`]({page}#{key.replace('.', '')})"
+
+
+def all_commands(command, name="comd"):
+    """Yields the name and the description of a command and of all its subcommands."""
+    yield name, command
+    for inner in command.get("subcommands", []):
+        if inner["commandName"] != "help" and inner.get("shouldDisplay", True):
+            yield from all_commands(inner, f"{name} {inner['commandName']}")
+
+
+Argument = collections.namedtuple("Argument", ["syntax", "text"])
+
+
+def arguments(command):
+    return [
+        Argument(
+            syntax(argument),
+            manual.meaning(argument) + ("" if argument["isOptional"] else " Required."),
+        )
+        for argument in manual.shown_arguments(command)
+    ]
+
+
+def flag_of(argument):
+    return argument.syntax.split()[0]
+
+
+def flags_of(setting):
+    if "flag" not in setting:
+        return []
+    prefixes = ["--", "--no-"] if setting["form"] == "boolean" else ["--"]
+    return [prefix + setting["flag"] for prefix in prefixes]
+
+
+def introduction_blocks(command, name):
     yield f"{'###' if name.count(' ') > 1 else '##'} {name}"
     yield prose(command["abstract"])
     for paragraph in filter(None, command.get("discussion", "").split("\n\n")):
         introduction, indent, example = paragraph.partition("\n  ")
         if introduction != "Example:":
             yield prose(introduction)
-        if example:
+        # The example of a group of commands is one of a subcommand's.
+        is_repeated = name != "comd" and command.get("subcommands")
+        is_obvious = example.strip() == f"{name} --dir runs/first"
+        if example and not is_repeated and not is_obvious:
             yield f"```sh\n{textwrap.dedent(indent + example).strip()}\n```"
-    by_command, groups, shared = {}, {}, {}
-    for argument in manual.shown_arguments(command):
-        text = manual.meaning(argument) + ("" if argument["isOptional"] else " Required.")
-        row = syntax(argument), text
-        first = name if argument["kind"] == "positional" else described.setdefault(row, name)
-        by_command.setdefault(first, []).append((argument.get("sectionTitle"), row))
-    for first, rows in sorted(by_command.items(), key=lambda item: item[0] != name):
-        for title, row in rows:
-            if first == name or len(rows) < 3:
-                groups.setdefault(title, []).append(row)
-            else:
-                shared.setdefault(first, []).append(f"`{row[0].split()[0]}`")
-    for title, rows in groups.items():
-        yield table(title or "Argument", rows)
-    for other, flags in shared.items():
-        yield f"As in [{other}](#{other.replace(' ', '-')}): {', '.join(flags)}."
-    for inner in command.get("subcommands", []):
-        if inner["commandName"] != "help" and inner.get("shouldDisplay", True):
-            yield from command_blocks(inner, f"{name} {inner['commandName']}", described)
+
+
+def argument_blocks(command, keys, shared):
+    """Describes a command's own arguments, and links to the others.
+
+    Args:
+        keys: the key of each argument that is a setting.
+        shared: the options that the section "Shared options" describes.
+    """
+    own, shared_flags, setting_links = [], [], []
+    for argument in arguments(command):
+        if argument in keys:
+            setting_links.append(link(flag_of(argument), keys[argument], "settings.md"))
+        elif argument in shared:
+            shared_flags.append(f"`{flag_of(argument)}`")
+        else:
+            own.append(argument)
+    if own:
+        yield table("Argument", own)
+    if setting_links:
+        yield f"Settings: {', '.join(setting_links)}."
+    if shared_flags:
+        yield f"[Shared options](#shared-options): {', '.join(shared_flags)}."
+
+
+def shared_options(every, keys):
+    """The options that several commands have. Of a flag's meanings, only the most frequent."""
+    counts = collections.Counter(each for command in every for each in arguments(command))
+    by_flag = {}
+    for argument, count in counts.most_common():
+        is_optional = argument.syntax.startswith("--") and not argument.text.endswith("Required.")
+        if count > 1 and is_optional and argument not in keys:
+            by_flag.setdefault(flag_of(argument), argument)
+    return sorted(by_flag.values())
 
 
 def commands(comd):
     root = json.loads(launcher.call(comd, "--experimental-dump-help").stdout)["command"]
-    yield from ["# Commands", NOTICE, *command_blocks(root, "comd", {})]
+    every = dict(all_commands(root))
+    key_of_flag = {
+        flag: setting["key"]
+        for setting in settings_table(comd)["settings"]
+        for flag in flags_of(setting)
+    }
+    # Another command's flag of the same name is that setting only if it has the same help.
+    keys = {
+        argument: key_of_flag[flag_of(argument)]
+        for argument in arguments(every["comd run"])
+        if flag_of(argument) in key_of_flag
+    }
+    shared = shared_options(every.values(), keys)
+    yield from ["# Commands", NOTICE]
+    for name, command in every.items():
+        yield from introduction_blocks(command, name)
+        yield from argument_blocks(command, keys, shared)
+    yield from ["## Shared options", table("Option", shared)]
     yield from ["## Environment", table("Variable", manual.ENVIRONMENT.items())]
 
 
@@ -87,39 +156,107 @@ A run has one set of settings, which you can give in three ways. Each overrides 
 2. A flag, such as `--iterations 3`. In Python, it is a keyword argument.
 3. `--set KEY=VALUE`, which reaches any key: `--set finetune.batch_size=8`.
 
-The defaults are the same for all three, and `method.preset` replaces some of them. A relative path
+All three have the same defaults, some of which `method.preset` replaces. A relative path
 starts at the config file's folder or, on the command line, at the working directory. `--teacher`
 and `--student` replace all keys of that model in the file.
 
-A run does not resume if a **pinned** setting has changed. It also keeps the defaults that it chose
-from its request limit, its images and its models. A **secret** value may contain an API key, so
-the run's files omit it, or a part of it. A setting that has no effect on a run is an error."""
+A run does not resume if a setting has changed, unless that setting is **changeable**. It also keeps
+the defaults that it chose from its request limit, its images and its models. A **secret** value may
+contain an API key, so the run's files omit it, or a part of it.
+
+A setting that is **only for** another kind of run, model or student is an error. A setting that
+**affects only** another kind, such as `pretrain.learning_rate` without captions, gets a warning.
+
+Values follow YAML. `True`, `yes` and `on` are all true, and an integer may be written `3.0`, `1e4`
+or `10_000`. A text stays as you wrote it, so `[yes, no, 007]` are three choices. `null`, `~` and
+Python's `None` select the default: `--set budget=null` removes the config file's budget. For the
+text "null" or the folder `~`, add quotes: `--set 'task.prompt="null"'`."""
 
 
-def setting_blocks(setting):
-    yield f"### {setting['key']}"
-    yield prose(setting["help"])
-    facts = {
-        "Values": setting["allowed"],
-        "Default": setting.get("default"),
-        "Flag": setting.get("flag") and "--" + setting["flag"],
-        "Only for": ", and ".join(setting["only_for"]),
-        "Pinned": "yes" if setting["is_pinned"] else "no",
-        "Secret": setting["is_secret"] and "yes",
+CONDITIONS = {"only_for": "Only for", "effective_in": "Affects only"}
+# A key of these sections is not described again if the other section has it, with the same meaning.
+LIKE = {
+    "models.judge": "models.teacher",
+    "models.augmentor": "models.teacher",
+    "pretrain": "finetune",
+}
+
+
+def section_of(setting):
+    """The first part of a setting's key. Each model has a section of its own."""
+    parts = setting["key"].split(".")
+    return ".".join(parts[: 2 if parts[0] == "models" else 1])
+
+
+def common_conditions(members):
+    """The conditions that all settings of a section have."""
+    return {
+        kind: [each for each in members[0][kind] if all(each in other[kind] for other in members)]
+        for kind in CONDITIONS
     }
-    yield "\n".join(f"- {name}: {prose(text)}" for name, text in facts.items() if text)
+
+
+def conditions(setting, omitted):
+    return {
+        title: ", and ".join(each for each in setting[kind] if each not in omitted.get(kind, []))
+        for kind, title in CONDITIONS.items()
+    }
+
+
+def sentences(facts):
+    return [f"*{name}:* {prose(text)}." for name, text in facts.items() if text]
+
+
+def setting_facts(setting, common):
+    """Everything about a setting but its help and its values, and the section's conditions."""
+    facts = {"Default": setting.get("default"), "Flag": ", ".join(flags_of(setting))}
+    # Naming another model changes its pinned keys.
+    is_model = setting["key"].startswith("models.") and setting["key"] == section_of(setting)
+    marks = {
+        "Repeatable.": setting["is_repeatable"],
+        "Changeable.": not setting["is_pinned"] and not is_model,
+        "Secret.": setting["is_secret"],
+    }
+    own = sentences(facts | conditions(setting, common))
+    return own + [mark for mark, applies in marks.items() if applies]
+
+
+def setting_blocks(setting, common):
+    yield prose(setting["help"])
+    allowed = re.sub("(or )?one of: ", "", setting["allowed"])
+    is_obvious = setting["form"] == "boolean" and "default" in setting
+    values = [] if is_obvious else sentences({"Values": allowed})
+    yield " ".join(values + setting_facts(setting, common))
+
+
+def section_blocks(section, members, by_key):
+    yield f"## {section}"
+    common = common_conditions(members) if len(members) > 1 else {}
+    if any(common.values()):
+        yield " ".join([*sentences(conditions(common, {})), "This holds for the whole section."])
+    repeated = []
+    # A section may itself be a key, which then comes first.
+    for setting in sorted(members, key=lambda setting: setting["key"] != section):
+        key = setting["key"]
+        twin = by_key.get(LIKE.get(section, "") + key.removeprefix(section), {})
+        if all(twin.get(field) == setting[field] for field in ("help", "allowed")):
+            repeated.append(
+                " ".join([f"- {link(key, twin['key'])}", *setting_facts(setting, common)])
+            )
+            continue
+        if key != section:
+            yield f"### {key}"
+        yield from setting_blocks(setting, common)
+    if repeated:
+        yield f"These keys mean the same as in `{LIKE[section]}`, and take the same values:"
+        yield "\n".join(repeated)
 
 
 def settings(comd):
     yield from ["# Settings", NOTICE, SETTINGS_INTRODUCTION]
-    by_section = itertools.groupby(
-        settings_table(comd)["settings"], lambda setting: setting["key"].partition(".")[0]
-    )
-    for section, members in by_section:
-        yield f"## {section}"
-        for setting in members:
-            heading, *blocks = setting_blocks(setting)
-            yield from blocks if setting["key"] == section else [heading, *blocks]
+    by_key = {setting["key"]: setting for setting in settings_table(comd)["settings"]}
+    for section, members in itertools.groupby(by_key.values(), section_of):
+        yield from section_blocks(section, list(members), by_key)
 
 
 PYTHON_TYPES = {
@@ -158,14 +295,6 @@ def keyword_class(group, members):
     return "\n".join(lines) + "\n"
 
 
-def wrapped_literal(text):
-    """A string literal for a dictionary's value, in several lines if it is long."""
-    lines = textwrap.wrap(text, 84, drop_whitespace=False)
-    if len(lines) == 1:
-        return json.dumps(text)
-    return "(\n" + "".join(f"        {json.dumps(line)}\n" for line in lines) + "    )"
-
-
 def python_keywords(comd):
     table = settings_table(comd)
     flagged = [setting for setting in table["settings"] if "flag" in setting]
@@ -183,15 +312,6 @@ def python_keywords(comd):
     )
     yield "# The settings whose flag is repeated for each item.\n" + (
         "REPEATED = " + names(lambda setting: setting["is_repeatable"])
-    )
-    removed = [
-        f"    {json.dumps(keyword(flag))}: {wrapped_literal(advice)},\n"
-        for flag, advice in sorted(table["removed_flags"].items())
-    ]
-    yield (
-        "# What replaces each keyword of an earlier version.\nREMOVED = {\n"
-        + "".join(removed)
-        + "}"
     )
 
 

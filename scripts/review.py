@@ -142,10 +142,8 @@ def test(chosen, folder):
             page.keyboard.press("w")
         stranger = page.context.browser.new_page()
         stranger.goto(page.url)
-        shown(stranger)
-        stranger.keyboard.press("1")
         refusal = stranger.locator(".notice").inner_text()
-        check("nobody decides without the operator key", "key is missing" in refusal, refusal)
+        check("nobody sees the review without a key", "key is missing" in refusal, refusal)
         process.kill()
     with reviewing(chosen.comd, run) as (page, _):
         count = page.locator("#count").get_by_text("decided").inner_text()

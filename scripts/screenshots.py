@@ -12,6 +12,7 @@ import tempfile
 
 from playwright.sync_api import sync_playwright
 
+import dashboard_run
 import launcher
 
 DOCS = launcher.TOP / "docs"
@@ -72,11 +73,12 @@ def main():
             cwd=run.dir.parents[1],
         )
         run.wait_for_log("page", f":{port}")
+        address, key = dashboard_run.address(run)
         capture(
             {
                 "preview": ((run.dir / "preview.html").as_uri(), "img", 680),
                 "verdict": ((run.dir / "report.html").as_uri(), "table", 710),
-                "dashboard": (f"http://127.0.0.1:{port}/", "canvas:visible", 1080),
+                "dashboard": (f"{address}/#key={key}", "canvas:visible", 1080),
             }
         )
         texts = captions(run.report())

@@ -1,6 +1,6 @@
 """Imports VLMEvalKit's datasets and models from a checkout, without its optional dependencies.
 
-Used by compare_scorers.py and compare_evaluation.py. Needs pandas, pillow and tqdm.
+Used by compare_scorers.py. Needs pandas, pillow and tqdm.
 """
 
 import csv

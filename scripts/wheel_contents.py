@@ -44,6 +44,8 @@ LICENSES = {
     "swift-collections": SWIFT,
     "swift-log": "Apache-2.0",
     "swift-nio": "Apache-2.0 AND MIT",  # with llhttp
+    "swift-subprocess": "Apache-2.0",
+    "swift-system": SWIFT,
     "yams": "MIT",
 }
 # manylinux takes these from the user's system.
@@ -102,11 +104,9 @@ def debian_sources(comd, libraries):
 def other_components():
     yield component("generic/swift", re.search(r"version (\S+)", output("swift", "--version"))[1])
     for pin in json.loads((TOP / "Package.resolved").read_text())["pins"]:
-        if pin["identity"] == "swift-system":  # only for a part of SwiftNIO that is not linked
-            continue
         location = pin["location"].removeprefix("https://").removesuffix(".git")
         yield component(f"swift/{location}", pin["state"]["version"])
-    script = (TOP / "Sources/Coordinator/CPages/files/dygraph.min.js").read_text()
+    script = (TOP / "Sources/CommandLine/CPages/files/dygraph.min.js").read_text()
     yield component("npm/dygraphs", re.search(r"dygraphs/blob/v([\d.]+)", script)[1])
 
 

@@ -3,11 +3,11 @@
 
 usage: comparison.py DATA [--comd FILE] [--python FILE] [--work DIR] [TASK:TOOL...]
 
-DATA has a folder for each task, as for classifier.py. The teacher answers with the labels.
+DATA has a folder for each task, with train/, test/, task.json, train.jsonl and test.jsonl. The
+teacher answers with the labels.
 A TOOL is comd, or a module of alternatives/, which --python runs: probe, automl or sft.
 Run comd first: the probe gets the encoder that it chose. Download the models beforehand.
-Each result is appended to comparison.jsonl. Without a TOOL, the table and the plot of
-docs/results.md are updated, which needs matplotlib.
+Each result is appended to comparison.jsonl, and the table of that file is printed.
 """
 
 import argparse
@@ -21,8 +21,8 @@ import subprocess
 import sys
 import time
 
-import classifier
 import comparison_report
+import stored_teacher
 from common import machine, read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -49,6 +49,10 @@ def proportional_bytes(pid):
     return own + sum(map(proportional_bytes, " ".join(lists).split()))
 
 
+def text(answer):
+    return answer if isinstance(answer, str) else json.dumps(answer)
+
+
 def as_fields(answer):
     """A class, or text that is not a JSON object, is a single field."""
     with contextlib.suppress(TypeError, ValueError):
@@ -64,17 +68,20 @@ def right_fields(answers, labels):
     ]
 
 
-class Trial(classifier.Task):
+class Trial:
     """One tool on one task. A subclass has `fit` and `answer`."""
 
     def __init__(self, name, tool, chosen):
-        super().__init__(name, chosen)
+        self.name, self.chosen = name, chosen
+        self.data, self.work = chosen.data / name, chosen.work / name
+        self.train, self.test = (read_lines(self.data / f"{x}.jsonl") for x in ("train", "test"))
+        self.definition = json.loads((self.data / "task.json").read_text())
         self.tool, self.folder, self.environment = tool, self.work / tool, {}
         if name == "receipts":
             self.train = self.train[: RECEIPTS["training"] + RECEIPTS["validation"]]
             self.test = self.test[: RECEIPTS["test"]]
         shutil.rmtree(self.folder, ignore_errors=True)
-        self.folder.mkdir()
+        self.folder.mkdir(parents=True)
 
     def paths(self, rows):
         return [str(self.data / row["image"]) for row in rows]
@@ -113,13 +120,28 @@ class Trial(classifier.Task):
 
 
 class Comd(Trial):
+    def options(self):
+        options = ["--prompt", self.definition["prompt"], "--images", self.data / "train"]
+        if "choices" in self.definition:
+            return [*options, "--choices", ",".join(self.definition["choices"])]
+        if "schema" not in self.definition:
+            return options
+        (self.work / "schema.json").write_text(json.dumps(self.definition["schema"]))
+        return [*options, "--schema", self.work / "schema.json"]
+
+    @contextlib.contextmanager
+    def teacher(self):
+        answers = {(self.data / x["image"]).read_bytes(): text(x["answer"]) for x in self.train}
+        with stored_teacher.serving(answers, otherwise=text(self.train[0]["answer"])) as url:
+            yield ["--teacher", url, "--teacher-model", "labels"]
+
     def copy(self, rows, name):
         (self.folder / name).mkdir()
         for path in self.paths(rows):
             shutil.copy(path, self.folder / name)
 
     def fit(self):
-        with self.teacher(wrong=0) as teacher:
+        with self.teacher() as teacher:
             options, lines = [*teacher, *self.options()], 2  # `comd run` and `comd predict`
             if self.name == "receipts":
                 self.copy(self.train, "train")
@@ -172,7 +194,6 @@ def main():
     parser.add_argument("--python", type=absolute, default=sys.executable)
     parser.add_argument("--work", type=absolute, default=HERE.parent.parent / "runs/comparison")
     parser.add_argument("trials", nargs="*")
-    parser.set_defaults(teacher=None)
     chosen = parser.parse_intermixed_args()
     for trial in chosen.trials:
         name, _, tool = trial.partition(":")
@@ -183,10 +204,8 @@ def main():
         result = (Comd if tool == "comd" else Alternative)(name, tool, chosen).measure()
         with RESULTS.open("a") as file:
             print(json.dumps(result), file=file)
-    results = list({(x["task"], x["tool"]): x for x in read_lines(RESULTS)}.values())
-    print(comparison_report.table(results))
-    if not chosen.trials:
-        comparison_report.write(results, HERE.parent.parent / "docs")
+    recorded = read_lines(RESULTS) if RESULTS.exists() else []
+    print(comparison_report.table({(x["task"], x["tool"]): x for x in recorded}.values()))
 
 
 if __name__ == "__main__":

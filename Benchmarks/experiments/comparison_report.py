@@ -1,16 +1,13 @@
-"""The table and the plot of comparison.py."""
+"""The table of comparison.py."""
 
 import math
-import re
 import statistics
 
-MARKS = re.compile(r"(<!-- comparison.py -->\n).*?(<!-- end -->)", re.S)
-# Name, color and marker.
 TOOLS = {
-    "comd": ("comd", "#0072b2", "o"),
-    "probe": ("scikit-learn probe, f32", "#e69f00", "s"),
-    "automl": ("AutoGluon, stopped at 6 min", "#009e73", "^"),
-    "sft": ("TRL", "#cc79a7", "D"),
+    "comd": "comd",
+    "probe": "scikit-learn probe, f32",
+    "automl": "AutoGluon, stopped at 6 min",
+    "sft": "TRL",
 }
 # By the processor's family, model and stepping.
 PROCESSORS = {"25/1/1": "Zen 3", "6/85/4": "Skylake"}
@@ -59,7 +56,7 @@ def table(results):
             is_same = result["right"] == ours["right"]
             rows.append([
                 task if result is ours else "",
-                TOOLS[result["tool"]][0],
+                TOOLS[result["tool"]],
                 f"{statistics.mean(scores(result)):.1f}",
                 "" if is_same else "{:+.1f} ± {:.1f}".format(*difference(result, ours)),
                 f"{exact_match(result):.1f}",
@@ -70,40 +67,3 @@ def table(results):
                 processor(result),
             ])  # fmt: skip
     return "".join("| " + " | ".join(row) + " |\n" for row in rows)
-
-
-def plot(results, path):
-    from matplotlib import pyplot
-
-    pyplot.rcParams.update({"svg.hashsalt": "comd", "svg.fonttype": "none", "font.size": 9})
-    tasks, legend = by_task(results), {}
-    figure, panels = pyplot.subplots(
-        1, len(tasks), figsize=(9, 2.6), sharey=True, squeeze=False, layout="constrained"
-    )
-    for panel, (task, own) in zip(panels[0], tasks.items(), strict=True):
-        fastest = max(map(speed, own))
-        for result in own:
-            name, color, marker = TOOLS[result["tool"]]
-            name += f" ({processor(result)})"
-            point = speed(result), statistics.mean(scores(result))
-            legend[name] = panel.scatter(*point, color=color, marker=marker, zorder=2)
-            # If another point is just to the left, the label moves to the right.
-            is_crowded = any(0 < point[0] - speed(other) < 0.2 * fastest for other in own)
-            offset = (18, -3) if is_crowded else (0, -13)
-            panel.annotate(
-                f"{point[1]:.1f}", point, offset, textcoords="offset points", ha="center"
-            )
-        title = "receipts (a small subset)" if task == "receipts" else task.replace("_", " ")
-        panel.set(title=title, xlabel="images/s on two cores", ylim=(0, 106))
-        panel.set_xlim(-0.05 * fastest, 1.25 * fastest)
-        panel.grid(color="#e5e5e5")
-        panel.spines[["top", "right"]].set_visible(False)
-    panels[0][0].set_ylabel("test accuracy per field, %")
-    figure.legend(legend.values(), legend, loc="outside lower center", ncols=4, frameon=False)
-    figure.savefig(path, metadata={"Creator": "Benchmarks/experiments/comparison.py", "Date": None})
-
-
-def write(results, docs):
-    plot(results, docs / "results/comparison.svg")
-    page = docs / "results.md"
-    page.write_text(MARKS.sub(lambda marks: marks[1] + table(results) + marks[2], page.read_text()))

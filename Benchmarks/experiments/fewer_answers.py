@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The requests, accuracy and speed of the default classifier, with human labels as the teacher.
+"""The requests, accuracy and speed of the default classifier, with the labels as the teacher.
 
 usage: fewer_answers.py TASK_FOLDER label|run [--seeds 1-20] [--requests N] [--wrong FRACTION]
        fewer_answers.py TASK_FOLDER features|depths|speed --against STUDENT... [--unseen N]
@@ -234,7 +234,7 @@ class Experiment:
 
 def print_medians():
     groups = collections.defaultdict(list)
-    for row in read_lines(RESULTS):
+    for row in read_lines(RESULTS) if RESULTS.exists() else []:
         keys = [key for key in ("command", "task", "limit", "wrong", "arm") if row.get(key)]
         groups[" ".join(f"{key}={row[key]}" for key in keys)].append(row)
     for name, rows in sorted(groups.items()):
@@ -250,7 +250,7 @@ def seed_range(text):
 
 
 def main():
-    parser = argparse.ArgumentParser(usage=__doc__)
+    parser = argparse.ArgumentParser(usage=__doc__.replace("%", "%%"))
     parser.add_argument("task", type=pathlib.Path, nargs="?")
     commands = ["label", "run", "features", "depths", "speed"]
     parser.add_argument("command", choices=commands, nargs="?")

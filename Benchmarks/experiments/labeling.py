@@ -12,7 +12,7 @@ FOLDER is `all` of its 6,000 images, or 1,500 of them: `balanced` (no class has 
 (two classes have 97 %) or `noisy` (5 % of the answers are those of another image).
 
 The first run computes the features of all images; the others reuse them, but no answer. Each result
-is appended to labeling.jsonl. Without a RUN, docs/log/labeling.md and its plot are updated.
+is printed as a line of JSON.
 --scores writes the scores of the last student in --work, which `CertificateSimulationTests` uses.
 """
 
@@ -23,10 +23,8 @@ import csv
 import json
 import pathlib
 import random
-import re
 import shutil
 import sqlite3
-import statistics
 import subprocess
 import time
 
@@ -34,9 +32,6 @@ import stored_teacher
 from common import read_lines
 
 HERE = pathlib.Path(__file__).resolve().parent
-DOCS, RESULTS = HERE.parent.parent / "docs", HERE / "labeling.jsonl"
-MARKS = re.compile(r"(<!-- labeling.py -->\n).*?(<!-- end -->)", re.S)
-METHODS = {"margin": "comd label", "random": "random iterations", "fixed": "fixed split, fallback"}
 
 
 class Counting(dict):
@@ -162,43 +157,8 @@ class Experiment:
         }
 
 
-def groups():
-    """The latest result of each seed."""
-    found = collections.defaultdict(dict)
-    for row in read_lines(RESULTS):
-        found[row["folder"], row["target"], row["method"], row["asked_for"]][row["seed"]] = row
-    return {key: list(rows.values()) for key, rows in sorted(found.items())}
-
-
-def table():
-    lines = ["| folder | target | method | student | seeds | requests | agreement | missed |"]
-    lines.append("|---|---:|---|---|---:|---:|---:|---:|")
-    for (kind, target, method, student), rows in groups().items():
-        requests, agreements = ([row[name] for row in rows] for name in ("requests", "agreement"))
-        missed = sum(row["agreement"] < row.get("certified", 100 * target) for row in rows)
-        cells = [kind, f"{target:.0%}", METHODS[method], student.rpartition("/")[2], len(rows)]
-        cells.append(f"{statistics.median(requests):,.0f} ({min(requests):,}–{max(requests):,})")
-        cells.append(f"{statistics.median(agreements):.1f} (from {min(agreements):.1f})")
-        lines.append("| " + " | ".join(map(str, [*cells, missed])) + " |")
-    return "\n".join(lines)
-
-
-def plot(path):
-    import matplotlib.pyplot
-
-    figure, axes = matplotlib.pyplot.subplots(figsize=(6.4, 3.6), layout="constrained")
-    for (method, name), marker in zip(METHODS.items(), "os^", strict=True):
-        own = [rows for key, rows in groups().items() if key[::2] == ("all", method)]
-        rows = [row for part in own for row in part]
-        x, y = ([row[key] for row in rows] for key in ("agreement", "requests"))
-        axes.scatter(x, y, marker=marker, label=name, alpha=0.75)
-    axes.set(xlabel="agreement reached on 6,000 images, %", ylabel="requests", ylim=(0, None))
-    axes.legend(frameon=False)
-    figure.savefig(path, dpi=110, metadata={"Software": "Benchmarks/experiments/labeling.py"})
-
-
 def main():
-    parser = argparse.ArgumentParser(usage=__doc__)
+    parser = argparse.ArgumentParser(usage=__doc__.replace("%", "%%"))
     parser.add_argument("data", type=lambda path: pathlib.Path(path).resolve())
     parser.add_argument("--comd", default=HERE.parent.parent / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, default=pathlib.Path("labeling-runs"))
@@ -212,14 +172,8 @@ def main():
         for seed in range(int(first), int(last or first) + 1):
             line = json.dumps(Experiment(chosen).run(method, float(target), seed, kind))
             print(line, flush=True)
-            with RESULTS.open("a") as file:
-                file.write(line + "\n")
     if chosen.scores:
         chosen.scores.write_text("".join(Experiment(chosen).scores()))
-    elif not chosen.runs:
-        page = DOCS / "log/labeling.md"
-        page.write_text(MARKS.sub(lambda mark: f"{mark[1]}{table()}\n{mark[2]}", page.read_text()))
-        plot(DOCS / "images/labeling.png")
 
 
 if __name__ == "__main__":

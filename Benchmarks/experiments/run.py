@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Compares distillation recipes. Appends each trial's result to trials.jsonl.
+"""Repeats the paper's ablations on Shapes. Appends each trial's result to trials.jsonl.
 
 usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--minutes-max M]
               [--work DIR]
 
 Each arm in arms.json has a description and overrides for the config of Shapes, as dotted keys; null
 removes a key. A trial is an arm with a seed. Recorded trials are skipped.
+report.py prints their table.
 
 You can press Ctrl-C at any time and rerun the command to resume. If a trial fails, the others still
 run, the exit code is 1, and the next invocation retries it. DIR/ARM-SEED holds a trial's config,
@@ -48,42 +49,19 @@ SHAPES = {
     "models": {"teacher": {"chat_template": "plain"}, "student": {"chat_template": "plain"}},
     # No validation set: the evaluation set measures each iteration.
     "data": {"validation_size": 0},
-    "method": {"iterations": 3, "min_new_instructions": 12600},
+    "method": {
+        "iterations": 3,
+        "min_new_instructions": 12600,
+        "turns": "split",
+        "max_teacher_requests": "none",
+    },
+    "filters": {"repetition": False},
     "max_new_tokens": {"answer": 72, "judge": 8, "instruction": 32},
     "pretrain": TRAINING | {"learning_rate": 2e-3, "num_train_epochs": 1},
     "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
 }
-# The defaults of comd 1.0, under which trials.jsonl was begun.
-RECORDED_DEFAULTS = {
-    "method.turns": "split",
-    "method.max_teacher_requests": "none",
-    "filters": {"repetition": False},
-}
-# trials.jsonl records and hashes settings under their comd 1.0 names.
-RECORDED_NAMES = {
-    "batch_size": "batch",
-    "chat_template": "conversation",
-    "finetune": "tune",
-    "max_new_tokens": "tokens_max",
-    "min_new_instructions": "new_questions",
-    "num_train_epochs": "epochs",
-    "save_steps": "checkpoint_every",
-    "validation_size": "held_out",
-}
-
-
-def as_recorded(settings):
-    """Translates nested or dotted keys to the names in trials.jsonl."""
-    if not isinstance(settings, dict):
-        return settings
-    return {
-        ".".join(RECORDED_NAMES.get(name, name) for name in key.split(".")): as_recorded(value)
-        for key, value in settings.items()
-    }
-
-
 # A hash of the config. Only trials with the same hash are comparable.
-RECORDED_CONFIG = json.dumps([as_recorded(SHAPES), SIZE], sort_keys=True)
+RECORDED_CONFIG = json.dumps([SHAPES, SIZE], sort_keys=True)
 BASE = hashlib.sha256(RECORDED_CONFIG.encode()).hexdigest()[:12]
 
 
@@ -209,22 +187,12 @@ def results(run):
     }
 
 
-def validation_agreement(run):
-    """The student's agreement with the teacher after each iteration, from report.json."""
-    return [
-        round(score["accuracy"], 4)
-        for iteration in run["iterations"]
-        for score in iteration["evaluations"]
-        if (score["set"], score["subject"]) == ("held-out", "student")
-    ]
-
-
 def execute_trial(chosen, name, arm, seed, lines):
     """Runs a trial, and returns its record for trials.jsonl."""
     folder = chosen.work / f"{name}-{seed}"
     folder.mkdir(parents=True, exist_ok=True)
     paths = places(chosen.comd, chosen.work)
-    changes = RECORDED_DEFAULTS | paths | arm["settings"] | {"method.seed": seed}
+    changes = paths | arm["settings"] | {"method.seed": seed}
     settings = patched(SHAPES, changes)
     # JSON is valid YAML.
     write(folder / "settings.json", json.dumps(settings, indent=2, ensure_ascii=False))
@@ -236,7 +204,7 @@ def execute_trial(chosen, name, arm, seed, lines):
     minutes = execute(command + known[:1], folder, chosen.minutes_max)
     found = results(json.loads((folder / "run/report.json").read_text()))
     return {
-        "arm": name, "tries": arm["tries"], "seed": seed, "settings": as_recorded(arm["settings"]),
+        "arm": name, "tries": arm["tries"], "seed": seed, "settings": arm["settings"],
         "base": BASE, "minutes": round(minutes, 1), **found,
         "machine": machine.description(), "date": time.strftime("%Y-%m-%d", time.gmtime()),
     }  # fmt: skip
@@ -247,7 +215,7 @@ def incomparable(arms, lines):
     for line in lines:
         if line["base"] != BASE:
             return "trials.jsonl has trials with different SHAPES or SIZE: move it first"
-        if line["arm"] in arms and as_recorded(arms[line["arm"]]["settings"]) != line["settings"]:
+        if line["arm"] in arms and arms[line["arm"]]["settings"] != line["settings"]:
             return f"{line['arm']} has different settings in trials.jsonl: give it another name"
     return None
 

@@ -2,14 +2,10 @@
 """Tests of report.py and run.py that need no comd binary. Run with `make test-python`."""
 
 import json
-import pathlib
-import tempfile
 import unittest
-import xml.etree.ElementTree
 
 import report
 import run
-import selection_report
 
 
 def line(arm, seed, accuracy, **others):
@@ -50,7 +46,7 @@ class Intervals(unittest.TestCase):
         self.check(report.interval([0.4, 0.6] * 10, 100), (0.5, 0.4489, 0.5511))
 
 
-class Pages(unittest.TestCase):
+class Tables(unittest.TestCase):
     lines = (
         line("b", 1, [0.3, 0.5, 0.6]),
         line("a<b", 1, [0.3, 0.4]),
@@ -66,56 +62,6 @@ class Pages(unittest.TestCase):
                 "| a<b | tries a<b | 1 | 30.0 (22–40) | 40.0 (31–50) | – | 70 | 10 | 25 % |",
             ],
         )
-
-    def test_the_plot_is_xml_and_names_each_arm(self):
-        root = xml.etree.ElementTree.fromstring(report.plot(report.summary(self.lines)))
-        names = [text.text for text in root.iterfind(".//*[@class='name']")]
-        self.assertEqual(sorted(names), ["a<b", "b"])
-
-    def test_a_single_accuracy_can_be_plotted(self):
-        for share in (0, 0.5, 1):
-            report.plot(report.summary([line("a", 1, [share]), line("a", 2, [share])]))
-
-    def test_labels_keep_their_order_and_a_distance(self):
-        gap = report.LABEL_GAP
-        self.assertEqual(report.apart([50, 10, 51], 200), [50, 10, 50 + gap])
-        self.assertEqual(report.apart([199, 200], 200), [200 - gap, 200])
-
-    def test_output_is_deterministic_and_preserves_the_rest_of_the_page(self):
-        with tempfile.TemporaryDirectory() as folder:
-            docs = pathlib.Path(folder)
-            page = docs / "results.md"
-            page.write_text("before\n<!-- trials rounds: b -->\nold\n<!-- end -->\nafter\n")
-            report.write(self.lines, docs)
-            first = page.read_text(), (docs / "results/rounds.svg").read_text()
-            report.write(self.lines, docs)
-            self.assertEqual(first, (page.read_text(), (docs / "results/rounds.svg").read_text()))
-            self.assertTrue(first[0].startswith("before\n") and first[0].endswith("\nafter\n"))
-            self.assertNotIn("old", first[0])
-
-    def test_each_table_has_the_arms_that_its_mark_names(self):
-        with tempfile.TemporaryDirectory() as folder:
-            page = pathlib.Path(folder) / "results.md"
-            page.write_text(
-                "<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n"
-            )
-            report.write(self.lines, page.parent)
-            rows = [row.split()[1] for row in page.read_text().splitlines() if "| tries" in row]
-            self.assertEqual(rows, ["b", "a<b", "b"])
-
-    def test_a_page_with_missing_marks_or_trials_is_left_alone(self):
-        whole = "<!-- trials one: b -->\n<!-- end -->\n"
-        for text in (
-            "mine\n",
-            "<!-- trials two: b -->\nmine\n" + whole,
-            whole.replace(": b", ": c"),
-        ):
-            with tempfile.TemporaryDirectory() as folder:
-                page = pathlib.Path(folder) / "results.md"
-                page.write_text(text)
-                with self.assertRaises(SystemExit):
-                    report.write(self.lines, page.parent)
-                self.assertEqual(page.read_text(), text)
 
 
 class Trials(unittest.TestCase):
@@ -183,23 +129,10 @@ class Trials(unittest.TestCase):
         arms = json.loads((run.HERE / "arms.json").read_text())
         self.assertIsNone(run.incomparable(arms, report.read(report.TRIALS)))
 
-    def test_renamed_settings_match_their_recorded_names(self):
-        arms = {"a": {"settings": {"finetune.num_train_epochs": 8}}}
-        recorded = line("a", 1, [0.5], settings={"tune.epochs": 8})
-        self.assertIsNone(run.incomparable(arms, [recorded]))
-
     def test_the_eta_uses_the_same_arm_or_else_all_arms(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
         self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of CPU time")
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
-
-
-class SelectionReport(unittest.TestCase):
-    def test_the_share_of_answers_is_interpolated_where_the_curve_first_reaches_the_target(self):
-        baseline = [(100, 0.5), (400, 0.7)]
-        points = [(100, 0.5), (200, 0.6), (300, 0.8), (400, 0.6)]
-        self.assertAlmostEqual(selection_report.share_needed(points, baseline), 250 / 400)
-        self.assertIsNone(selection_report.share_needed(points[:2], baseline))
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ sleeps. Each result is appended to torch_engine.jsonl.
 import argparse
 import collections
 import contextlib
+import csv
 import functools
 import itertools
 import json
@@ -20,6 +21,7 @@ import os
 import pathlib
 import random
 import shlex
+import shutil
 import statistics
 import sys
 import tempfile
@@ -35,6 +37,7 @@ STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 TIMEOUT = 7200
 TRAINING_IMAGES = 400
 VALIDATION_IMAGES = 30
+HELD_OUT_IMAGES = 300
 DEFAULT_SEED = 1
 ARMS = ["cpu:auto", "cpu:f32", "torch-cpu:f32"]
 
@@ -125,31 +128,50 @@ def with_interval(values):
     return [round(100 * value, 1) for value in (statistics.fmean(values), lower, upper)]
 
 
-def accuracy(new_run, task, url, arms, seeds):
-    labels = {pathlib.Path(x["image"]).name: x["answer"] for x in read_lines(task / "test.jsonl")}
-    majority = max(collections.Counter(labels.values()).values()) / len(labels)
+def labels_of(task, part):
+    return {pathlib.Path(x["image"]).name: x["answer"] for x in read_lines(task / f"{part}.jsonl")}
+
+
+def held_out_images(run, task):
+    """Copies the first training images that the run has not used to a folder, and returns that."""
+    with (run.dir / "review.csv").open(encoding="utf-8-sig") as table:
+        used = {pathlib.Path(row["image"]).name for row in csv.DictReader(table)}
+    folder = run.folder / "held-out"
+    folder.mkdir()
+    for name in sorted(labels_of(task, "train").keys() - used)[:HELD_OUT_IMAGES]:
+        shutil.copy(task / "train" / name, folder)
+    return folder
+
+
+def accuracy(new_run, task, url, arms, seeds, image_sets):
     environment = os.environ | {"COMD_PYTHON": sys.executable}
+
+    def grade(run, device, image_set):
+        is_test = image_set == "test"
+        labels = labels_of(task, "test" if is_test else "train")
+        folder = task / "test" if is_test else held_out_images(run, task)
+        out = run.folder / f"{image_set}.jsonl"
+        command = [run.comd, "predict", run.dir / "student", folder, "--out", out]
+        launcher.call(*command, "--device", device, env=environment)
+        answers = {line["image"]: line["answer"] for line in read_lines(out)}
+        labels = {name: label for name, label in labels.items() if (folder / name).exists()}
+        grades = [int(answers[name] == label) for name, label in labels.items()]
+        majority = max(collections.Counter(labels.values()).values()) / len(labels)
+        return {
+            "images": image_set,
+            "accuracy": with_interval(grades),
+            "majority": round(100 * majority, 1),
+            "correct": "".join(map(str, grades)),
+        }
+
     for seed, (device, precision) in itertools.product(seeds, arms):
         with new_run() as run:
             write_config(run, task, url, device, VALIDATION_IMAGES, precision, seed, min_steps=0)
             run.start_local(1, env=environment)
-            report = run.finish(TIMEOUT)
-            out = run.folder / "answers.jsonl"
-            command = [run.comd, "predict", run.dir / "student", task / "test", "--out", out]
-            launcher.call(*command, "--device", device, env=environment)
-            answers = {line["image"]: line["answer"] for line in read_lines(out)}
-            card = json.loads((run.dir / "student/comd_task.json").read_text())
-        grades = [int(answers[name] == label) for name, label in labels.items()]
-        yield {
-            "device": device,
-            "precision": card["precision"],
-            "seed": seed,
-            "accuracy": with_interval(grades),
-            "majority": round(100 * majority, 1),
-            "test_images": len(labels),
-            "tuning": report["iterations"][0]["tuning"],
-            "correct": "".join(map(str, grades)),
-        }
+            tuning = run.finish(TIMEOUT)["iterations"][0]["tuning"]
+            arm = {"device": device, "precision": precision, "seed": seed, "tuning": tuning}
+            for image_set in image_sets:
+                yield arm | grade(run, device, image_set)
 
 
 def main():
@@ -162,12 +184,15 @@ def main():
     parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
     parser.add_argument("--arms", nargs="+", default=ARMS, metavar="DEVICE:PRECISION")
     parser.add_argument("--seeds", nargs="+", type=int, default=[DEFAULT_SEED], metavar="SEED")
+    parser.add_argument("--images", nargs="+", choices=["test", "held-out"], default=["test"])
     arguments = parser.parse_args()
     arms = [arm.rsplit(":", 1) for arm in arguments.arms]
     measurements = {
         "overhead": overhead,
         "speed": speed,
-        "accuracy": functools.partial(accuracy, arms=arms, seeds=arguments.seeds),
+        "accuracy": functools.partial(
+            accuracy, arms=arms, seeds=arguments.seeds, image_sets=arguments.images
+        ),
     }
     task = arguments.task.resolve()
     rows = read_lines(task / "train.jsonl")

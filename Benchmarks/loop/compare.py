@@ -12,11 +12,11 @@ Examples:
 
 import argparse
 import datetime
+import hashlib
 import json
 import pathlib
 
 import benchmarks
-import mixed
 import summary
 import text_only
 import workbench
@@ -25,8 +25,7 @@ import wrong_teacher
 # What each arm adds to the command line.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
 # tokens as the two epochs of plain distillation.
-# Lists are the default, and plain distillation was that of 3.0. The others are given the resolution
-# that both measure.
+# The loop and the paper's method are given the resolution that the other arms measure.
 ONE_ANSWER = ["--set=method.answers_per_request=1"]
 ONE_TILE = ["--resolution", workbench.RESOLUTION]
 # The paper's method gets the limit and the fine-tuning of the loop, instead of those of its preset.
@@ -65,23 +64,25 @@ FINE_TUNING = {
 }
 # What all arms of a benchmark add to the command line.
 BENCHMARK_OPTIONS = {"mixed": [*ONE_TILE, "--max-teacher-requests", 1200]}
+# The SHA-256 of the questions on which the recorded results depend, by their datasets.
+FROZEN_QUESTIONS = {
+    "aquarium hard_hats street_clothing": (
+        "e8b1f1000a18e43f0b978f71b5582f763400d8fad8fb83a1e7d1dbed2d443b42"
+    ),
+    "fashion_products imagenette objects playing_cards steel_defects": (
+        "237ecef19cd4364892aafc19bc995004e8dfdee7b5860839fa5063afdf2b1fbf"
+    ),
+}
 
 
 def run_name(key):
     return f"{summary.name(key).replace(' ', '-')}-{key['seed']}"
 
 
-def train(bench, key, name, student=None):
-    """Runs or resumes an arm in the folder `name`, and returns its report.
-
-    Args:
-        student: takes the place of the default one, at its own resolution and without a judge.
-    """
+def train(bench, key, name):
+    """Runs or resumes an arm in the folder `name`, and returns its report."""
     options = [*BENCHMARK_OPTIONS.get(bench.benchmark.name, []), *ARMS[key["arm"]]]
-    if student:
-        options = ["--student", student, *(option for option in options if option not in ONE_TILE)]
-        options += ["--resolution", "auto", "--set=method.scores=agreement"]
-    elif key.get("questions") == "development":
+    if key.get("questions") == "development":
         # It saves measuring the resolution again in each trial.
         options = options if options[:2] == ONE_TILE else [*ONE_TILE, *options]
     if "limit" in key:
@@ -141,21 +142,18 @@ def measure(bench, key, questions):
     return line | grades(bench, student, questions, name)
 
 
-def require_frozen_questions(benchmark):
-    """Stops if the datasets of a frozen file now give other questions."""
+def require_frozen_questions(benchmark, datasets):
+    """Stops if the datasets of the recorded results now give other questions."""
+    rows = benchmark.test_questions
     if benchmark.name == "mixed":
-        if mixed.listing(benchmark) != (workbench.HERE / "mixed-questions.tsv").read_text():
-            raise SystemExit("the questions differ from mixed-questions.tsv: check the datasets")
-        return
-    lines = (workbench.HERE / "test-questions.tsv").read_text().splitlines()[1:]
-    frozen = [benchmarks.Question(*line.split("\t")) for line in lines]
-
-    def datasets(questions):
-        return {question.image.partition("/")[0] for question in questions}
-
-    current = benchmark.test_questions
-    if datasets(current) == datasets(frozen) and current != frozen:
-        raise SystemExit("the test questions differ from test-questions.tsv: check the datasets")
+        rows = [
+            [part, *question]
+            for part in ("starting", "development", "test")
+            for question in getattr(benchmark, f"{part}_questions")
+        ]
+    digest = hashlib.sha256("".join("\t".join(row) + "\n" for row in rows).encode()).hexdigest()
+    if FROZEN_QUESTIONS.get(" ".join(datasets), digest) != digest:
+        raise SystemExit("the questions differ from the recorded ones: check the datasets")
 
 
 def parse_arguments():
@@ -180,9 +178,9 @@ def parse_arguments():
 def main():
     arguments = parse_arguments()
     bench = workbench.Workbench(arguments)
-    require_frozen_questions(bench.benchmark)
     questions = getattr(bench.benchmark, f"{arguments.questions}_questions")
     datasets = sorted(folder.resolve().name for folder in arguments.folders)
+    require_frozen_questions(bench.benchmark, datasets)
     scope = {"datasets": datasets, "questions": arguments.questions}
 
     def recorded():

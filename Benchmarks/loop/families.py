@@ -1,6 +1,6 @@
 """Fifteen families of questions that a program can write and answer from an image's boxes.
 
-This file is frozen: `test-questions.tsv` and all recorded results depend on it.
+This file is frozen: all recorded results depend on it.
 
 A question is a wording of a family whose slots are filled in. The slots are `a` and `b` for labels,
 `n` for a number, `half` for a half of the image, and `direction` for a direction. A family's answer

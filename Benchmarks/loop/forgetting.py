@@ -2,7 +2,7 @@
 """Measures what the students of compare.py have forgotten, on 300 questions of ScienceQA.
 
 SmolVLM was trained on ScienceQA, and neither benchmark has multiple-choice questions about science.
-Each student adds a line to forgetting.jsonl.
+It prints a line of JSON for each student.
 
 Example:
   ./forgetting.py indoor DATA/indoor_questions --scienceqa DATA/scienceqa
@@ -21,7 +21,7 @@ def main():
     )
     workbench.add_arguments(parser)
     parser.add_argument("--scienceqa", type=pathlib.Path, required=True, help="its folder")
-    parser.add_argument("--runs", nargs="+", default=["untrained", "plain-1", "loop-1"])
+    parser.add_argument("--runs", nargs="+", default=["untrained", "lists-1"])
     arguments = parser.parse_args()
     bench = workbench.Workbench(arguments)
 
@@ -29,7 +29,6 @@ def main():
         student = bench.untrained_student() if run == "untrained" else bench.work / run / "student"
         line = {"benchmark": arguments.benchmark, "run": run}
         line |= bench.grade_scienceqa(student, arguments.scienceqa, run)
-        workbench.write_lines(workbench.HERE / "forgetting.jsonl", [line], mode="a")
         print(json.dumps(line))
 
 

@@ -1,9 +1,9 @@
-"""The second version of the stand-in, which also writes and answers lists.
+"""A stand-in that also writes and answers lists.
 
 This file is frozen: all recorded results of lists depend on it.
 
-It follows the prompt as a strong teacher would, and gives no hint that one could not give. No real
-teacher has written such lists in our trials. Any other prompt gets the reply of `stand_in.py`.
+It follows the prompt as a strong teacher would, and gives no hint that one could not give.
+Any other prompt gets the reply of `stand_in.py`.
 
 - Asked for questions with their answers, it writes one line for each example. It leaves out the
   sentence about the format of the answer, as the prompt says.

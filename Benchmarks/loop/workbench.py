@@ -172,52 +172,14 @@ class Workbench:
     def truth(self, question):
         return self.benchmark.answer(question.image, question.text)
 
-    def write_instructions(self, path, questions, answer=None):
-        """Writes the questions in LLaVA's format, each with `answer(question)` if that is given."""
-        records = []
-        for question in questions:
-            turns = [{"from": "human", "value": question.text}]
-            if answer:
-                turns.append({"from": "gpt", "value": answer(question)})
-            records.append({"image": question.image, "conversations": turns})
+    def write_instructions(self, path, questions):
+        """Writes the questions in LLaVA's format."""
+        records = [
+            {"image": question.image, "conversations": [{"from": "human", "value": question.text}]}
+            for question in questions
+        ]
         path.write_text(json.dumps(records))
         return path
-
-    def fine_tune(self, name, student, instructions, finetune, answers_per_request):
-        """Trains a student on a file's own answers, without a teacher or a validation set.
-
-        Args:
-            finetune: settings of that section, besides LoRA and the warmup.
-            answers_per_request: decides how many questions about an image share a sample.
-
-        Returns:
-            The run's folder. A run that has its student is not repeated.
-        """
-        if (self.work / name / "student").exists():
-            return self.work / name
-        settings = {
-            "models": {
-                "teacher": {"endpoint": self.url, "model": "stand-in"},
-                "student": {"path": str(student), "resolution": "original"},
-            },
-            "data": {
-                "instructions": str(instructions),
-                "images": str(self.images),
-                "validation_size": 0,
-            },
-            "method": {
-                "iterations": 1,
-                "answers": "references",
-                "answers_per_request": answers_per_request,
-                "scores": "agreement",
-                "max_teacher_requests": "none",
-            },
-            "max_new_tokens": {"answer": 12},
-            "finetune": {"lora": {"r": 16}, "warmup_ratio": 0.05, "virtual_ranks": 2, **finetune},
-        }
-        config = self.work / f"{name}.yaml"
-        config.write_text(json.dumps(settings))
-        return self.run(name, "--config", config, "--workers", 1)
 
     def run(self, name, *options):
         """Calls `comd run` while the stand-in is served at `url`, and returns the run's folder."""

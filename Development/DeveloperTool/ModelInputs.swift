@@ -1,12 +1,12 @@
-import ComdBlobStore
-import ComdChatTemplates
 import Comd
-import CommandLineTool
-import ComdDomain
+import ComdBlobStore
+import ComdChat
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdMessages
 import ComdTransformer
+import CommandLineTool
+import Foundation
 
 extension ComputeOptions {
   /// In benchmarks and parity checks, auto means f32.

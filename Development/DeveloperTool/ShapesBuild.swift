@@ -1,6 +1,6 @@
-import CommandLineTool
 import ArgumentParser
-import ComdDistillation
+import ComdOpenEndedRules
+import CommandLineTool
 import Foundation
 import ShapesTraining
 

@@ -1,14 +1,16 @@
-import ComdChatTemplates
-import ComdCoordinatorRuntime
-import ComdCoordinatorCore
-import ComdDistillation
-import ComdDomain
-import ComdExecutors
-import Foundation
 import ComdBlobStore
-public import Logging
+import ComdChat
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdMessages
+import ComdOpenEndedRules
+import ComdPlatform
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTransport
+import ComdWire
+import Foundation
+public import Logging
 
 /// Measures how fast jobs without computation are created, assigned, reported and made durable.
 /// Sockets, state machine and store are real; any process with an access file can be a worker.

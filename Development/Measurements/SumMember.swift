@@ -1,10 +1,8 @@
-import ComdWorkerRuntime
-public import ComdDomain
-import ComdExchangePlan
 import ComdKernels
+public import ComdMessages
+import ComdWire
+import ComdWorkerRuntime
 public import Logging
-import ComdWireFormat
-import ComdTransport
 
 /// The network address of one member of an all-reduce.
 public struct SumAddress: Hashable, Codable, Sendable {

@@ -1,5 +1,5 @@
+import ComdBasics
 public import ComdKernels
-import ComdModelTypes
 
 /// An optimizer and its state, for single-process training.
 public struct OptimizerState: Sendable {

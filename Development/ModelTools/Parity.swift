@@ -1,6 +1,6 @@
+public import ComdBasics
 import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 public import ComdTransformer
 
 /// The number of image tokens matches neither that of images nor that of patches.

@@ -1,8 +1,8 @@
+import ComdBasics
 public import ComdFormats
-import Foundation
 import ComdKernels
-import ComdModelTypes
 public import ComdTransformer
+import Foundation
 
 /// How the parameters of a new model are initialised.
 ///

@@ -1,11 +1,11 @@
-import ComdChatTemplates
-public import ComdDistillation
-public import ComdDomain
+import ComdChat
 import ComdFormats
 public import ComdKernels
-import ModelTools
+public import ComdMessages
+public import ComdOpenEndedRules
 public import ComdShapes
 public import ComdTransformer
+import ModelTools
 
 /// The number of correct answers and of questions asked.
 public struct Tally: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 public import ComdShapes
 
 /// The best possible answers without the image: the most frequent true answer to the same

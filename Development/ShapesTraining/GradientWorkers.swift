@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
 import ComdTransformer
 
 /// Computes gradients, on a thread of its own.

@@ -1,5 +1,6 @@
-public import ComdDistillation
-import ComdDomain
+import ComdData
+import ComdMessages
+public import ComdOpenEndedRules
 public import ComdShapes
 
 /// Runs a judge on the teacher's and student's answers, in both orders, wherever their oracle

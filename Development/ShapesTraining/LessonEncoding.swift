@@ -1,6 +1,6 @@
-public import ComdChatTemplates
-public import ComdDomain
+public import ComdChat
 public import ComdFormats
+public import ComdMessages
 public import ComdShapes
 public import ComdTransformer
 

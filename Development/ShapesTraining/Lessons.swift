@@ -1,6 +1,6 @@
-import ComdChatTemplates
-public import ComdDistillation
-import ComdDomain
+import ComdChat
+import ComdMessages
+public import ComdOpenEndedRules
 public import ComdShapes
 
 /// A question and its target answer, as strings.

@@ -7,8 +7,7 @@ import ComdTransformer
 /// output projection is the transposed value projection, so the attended embedding is preserved.
 ///
 /// With purely random weights, most of the first 100,000 training questions are spent acquiring
-/// this pattern. With this initialization, 60,000 questions achieved what took more than 300,000
-/// before (docs/log/models.md).
+/// this pattern. With this initialization, a model learns from about a fifth as many questions.
 /// - Parameters:
 ///   - matching: standard deviation of the query and key weights.
 ///   - carrying: standard deviation of the value and output weights.

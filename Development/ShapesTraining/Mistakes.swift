@@ -1,5 +1,5 @@
+public import ComdMessages
 public import ComdShapes
-public import ComdDomain
 
 extension Scene {
   /// A typical answer of a weak student: usually well-formed but wrong, sometimes partly correct,

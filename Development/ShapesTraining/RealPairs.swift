@@ -1,6 +1,6 @@
-import ComdDomain
-import Foundation
+import ComdMessages
 import ComdShapes
+import Foundation
 
 /// Actual answers of teacher and student to the questions about one scene.
 struct RealPairs: Codable, Sendable {

@@ -1,5 +1,5 @@
-import ComdDomain
 public import ComdFormats
+import ComdMessages
 public import ComdShapes
 
 /// How a scene is presented to a model.

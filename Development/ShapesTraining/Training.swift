@@ -1,7 +1,7 @@
+public import ComdBasics
 import ComdKernels
-public import ComdModelTypes
-import ModelTools
 public import ComdTransformer
+import ModelTools
 
 /// The learning rate schedule: warmup over `warmup` steps, a constant phase, then decay to 2 % of
 /// the peak over the last `decayShare` of the steps.

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 public import ComdShapes
 
 extension Scene {

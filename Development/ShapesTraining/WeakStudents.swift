@@ -1,11 +1,10 @@
-import ComdDistillation
-import ComdDomain
 import ComdFormats
-import Foundation
 import ComdKernels
-import ModelTools
+import ComdMessages
 import ComdShapes
 import ComdTransformer
+import Foundation
+import ModelTools
 
 extension WorldBuild {
   /// The student with which a run begins: its own language model, the tower of `eyes`, and a

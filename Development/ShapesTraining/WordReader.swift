@@ -1,6 +1,6 @@
+import ComdBasics
 public import ComdFormats
 import ComdKernels
-import ComdModelTypes
 import ComdShapes
 public import ComdTransformer
 

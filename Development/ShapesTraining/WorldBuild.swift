@@ -1,10 +1,10 @@
-public import ComdDistillation
-import ComdDomain
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdMessages
+public import ComdOpenEndedRules
 import ComdShapes
 import ComdTransformer
+import Foundation
 
 /// The settings for building the models of the built-in world.
 public struct WorldBuildSettings: Sendable {

@@ -1,8 +1,8 @@
+import ComdBasics
 public import ComdFormats
-import ModelTools
-import ComdModelTypes
 public import ComdShapes
 public import ComdTransformer
+import ModelTools
 
 /// The context length of all models: a conversation of eight turns fits.
 let contextLength = 512

@@ -1,5 +1,5 @@
-public import ComdDistillation
-import ComdDomain
+import ComdMessages
+public import ComdOpenEndedRules
 import ComdShapes
 import ComdTransformer
 

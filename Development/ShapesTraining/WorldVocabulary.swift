@@ -1,5 +1,5 @@
-public import ComdDistillation
 public import ComdFormats
+public import ComdOpenEndedRules
 import ComdShapes
 
 /// The prompts that the models are trained on.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import ComdWorkerCore
 
 // Checks of the invariants, while a history runs and at its end.

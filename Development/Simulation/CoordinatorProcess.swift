@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// The coordinator process: all of this is lost when it is killed.
 struct CoordinatorProcess {

@@ -1,5 +1,5 @@
 public import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// Runs `RunMachine` alone, with any number of workers and jobs, so that the caller can
 /// measure its time and memory: no sockets, no disk, no models.

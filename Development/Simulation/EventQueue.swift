@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A queue in the order of simulated time. Elements for the same time keep the order in which they
 /// were scheduled.

@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 /// A task that no worker can complete, in some of the simulated worlds. The run must abort with
 /// this reason.

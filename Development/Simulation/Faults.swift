@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// The kinds of faults that can occur in a simulated history.
 public struct FaultSet: OptionSet, Hashable, Sendable {

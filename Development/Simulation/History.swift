@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// The latest events of a history. They are turned into text only when they are printed.
 struct History {

@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 import ComdWorkerCore
 
 // The messages that the hostile worker forges.

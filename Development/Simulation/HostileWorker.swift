@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 import ComdWorkerCore
 
 /// A worker with a valid key that sends any message that the protocol allows.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// Keeps its own record of all leases, from the events and effects of the machine. Two live leases
 /// of one job are a violation, unless the machine announced the second as a speculation. Three

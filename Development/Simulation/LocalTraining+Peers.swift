@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 import ComdWorkerCore
 
 // Messages between the members of a training run.

@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 import ComdWorkerCore
 
 // Loading and saving the state of a training run, and exporting the student.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// Checks the membership of training steps: all members can reach each other, and a worker that is
 /// excluded as slow really is slow.

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // The simulated models: pure functions of the request, as real ones have to be.
 

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The simulated network: it delays, duplicates and loses messages.
 struct Network {

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// One coordinator process of a simulated history: what it found in the store, and what it wrote.
 /// Tests compare the real store with it.

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The results of a finished run that must be the same in every history.
 struct RunOutcome: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A history that violates an invariant, with the fewest faults that were found to do so.
 public struct ShrunkHistory: Sendable {

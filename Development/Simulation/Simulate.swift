@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// The outcome of a simulated history.
 public struct SimulationOutcome: Sendable {

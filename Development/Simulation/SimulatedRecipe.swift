@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// Executes a `Workload` as a recipe would through `RunContext` and `RequestStream`, which are
 /// async and so cannot be simulated.

@@ -1,6 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 import ComdWorkerCore
 
 /// An event that a worker's process has scheduled for itself.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import ComdWorkerCore
 
 /// A message between two members of a training run.

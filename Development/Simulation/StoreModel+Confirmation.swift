@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Results that another worker has to confirm, and faulty workers.
 

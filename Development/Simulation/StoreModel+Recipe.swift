@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The latest job under a label, as `RunStore.jobs(labeled:)` returns it.
 public struct LabeledJob: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The coordinator's disk: changes that were synced survive a crash, later ones do not.
 ///

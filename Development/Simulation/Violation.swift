@@ -1,5 +1,5 @@
 public import ComdCoordinatorCore
-public import ComdDomain
+public import ComdMessages
 
 /// An invariant that a history violated.
 public enum Violation: Hashable, Sendable, CustomStringConvertible {

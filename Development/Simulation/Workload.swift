@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// What a simulated run computes. It stands for no method, but uses everything that the coordinator
 /// offers to a recipe. `SimulatedRecipe` executes it.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 
 /// Settings and workload of a simulated run: small, and different for every seed.
 struct World: Sendable {

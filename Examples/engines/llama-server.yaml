@@ -5,7 +5,7 @@
 # comd run --config Examples/engines/llama-server.yaml --dir runs/llama --workers 1
 run: llama
 models:
-  teacher: { path: ../../models/teacher.gguf, resolution: original }
+  teacher: { path: ../../models/teacher.gguf }
   student: { path: ../../models/student, chat_template: chatml, resolution: original }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
 method: { iterations: 4, max_teacher_requests: none }

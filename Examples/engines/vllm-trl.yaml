@@ -4,8 +4,8 @@
 # comd run --config Examples/engines/vllm-trl.yaml --dir runs/gpu --workers 1
 run: gpu
 models:
-  teacher: { path: ../../models/teacher, resolution: original }  # any architecture that vLLM supports
-  student: { path: ../../models/student, resolution: original }
+  teacher: { path: ../../models/teacher }  # any architecture that vLLM supports
+  student: { path: ../../models/student }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
 method: { iterations: 4, max_teacher_requests: none }
 finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }

@@ -1,11 +1,14 @@
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
+import ComdData
+import ComdMessages
+import ComdOpenEndedRules
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
 
-@testable import ComdRecipes
+@testable import ComdOpenEnded
 
 /// The teacher samples several answers to each instruction, and the student is fine-tuned on the
 /// answer that is most similar to the others.

@@ -1,7 +1,6 @@
-import ComdDistillation
-
-@testable import ComdRecipes
+@testable import ComdOpenEnded
 @testable import ComdSettings
+@testable import ComdSharedSteps
 
 /// Stands in for `SettingsTable`, to which docs/extending.md adds this declaration.
 struct ExtendedTable {
@@ -14,6 +13,6 @@ struct ExtendedTable {
 
   /// Stands in for `RunSettings.recipe`.
   func recipe(for settings: RunSettings) -> any Recipe {
-    settings[usesConsensus] ? ConsensusRecipe() : CompetitiveRecipe()
+    settings[usesConsensus] ? ConsensusRecipe() : OpenEndedRecipe()
   }
 }

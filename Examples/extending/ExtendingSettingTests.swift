@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import ComdRecipes
+@testable import ComdOpenEnded
 @testable import ComdSettings
 
 @Suite("The setting of docs/extending.md")
@@ -22,7 +22,7 @@ struct ExtendingSettingTests {
   @Test("chooses the recipe by its key or by its flag, which overrides the key")
   func choosesRecipe() throws {
     let key = "method: { consensus: true }"
-    #expect(try table.recipe(for: settings()) is CompetitiveRecipe)
+    #expect(try table.recipe(for: settings()) is OpenEndedRecipe)
     #expect(try table.recipe(for: settings(key)) is ConsensusRecipe)
     #expect(try settings(flag: true) == settings(key))
     #expect(try settings(key, flag: false) == settings())

@@ -1,9 +1,8 @@
-import ComdDistillation
-import ComdDomain
+import ComdMessages
 import ComdSettings
 import ComdShapes
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import Foundation
 import Logging
 import TestSupport
@@ -11,7 +10,8 @@ import Testing
 
 @testable import Comd
 @testable import ComdCoordinatorRuntime
-@testable import ComdRecipes
+@testable import ComdSharedSteps
+@testable import ComdTask
 
 /// The page has its reader change lines of `Sources`. These tests pass the examples as arguments
 /// instead, so that the program itself does not contain them.
@@ -127,11 +127,11 @@ struct ExtendingPageTests {
     try String(contentsOf: repository.appending(path: path), encoding: .utf8)
   }
 
-  @Test("quotes the examples in full", arguments: ["NearestNeighborKind", "ConsensusRecipe"])
-  func example(name: String) throws {
-    // In `Sources/Recipes`, the file is part of the module that it imports here.
-    let code = try text("Examples/extending/\(name).swift")
-      .replacing("@testable import ComdRecipes\n\n", with: "")
+  @Test("quotes the recipe in full")
+  func example() throws {
+    // On the page, the file is part of the module that it imports here.
+    let code = try text("Examples/extending/ConsensusRecipe.swift")
+      .replacing("@testable import ComdOpenEnded\n\n", with: "")
     #expect(try text("docs/extending.md").contains("```swift\n\(code)```"))
   }
 

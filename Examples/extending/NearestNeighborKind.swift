@@ -1,11 +1,10 @@
 import ComdCoordinatorRuntime
-import ComdDistillation
-package import ComdDomain
+package import ComdMessages
 import ComdSettings
-import ComdTasks
+import ComdTaskRules
 import Foundation
 
-@testable import ComdRecipes
+@testable import ComdTask
 
 /// A k-nearest-neighbor classifier on the features of a frozen vision encoder.
 ///

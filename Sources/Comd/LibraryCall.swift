@@ -1,4 +1,4 @@
-import ComdExecutors
+import ComdPlatform
 
 // The boundary between the public API and the code that it shares with the command line.
 

@@ -1,7 +1,7 @@
 import ComdBlobStore
-import ComdDomain
+import ComdMessages
+import ComdTaskRules
 public import Foundation
-import ComdTasks
 
 /// A student in memory, which answers the task that it was trained for.
 ///

@@ -3,7 +3,6 @@ import CComdOpenFiles
 import Comd
 import ComdBlobStore
 import ComdCoordinatorRuntime
-import ComdSettings
 import Foundation
 
 /// The root command. Each subcommand has a file of its own under `Commands`.
@@ -79,9 +78,6 @@ func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand
 {
   do {
     defer { liveLine.clear() }
-    if let problem = RemovedName.problem(inArguments: arguments) {
-      throw CommandExit(status: .usage, message: problem)
-    }
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }
     var command = try root.parseAsRoot(withPathsResolved(arguments))
     if var command = command as? any AsyncParsableCommand {

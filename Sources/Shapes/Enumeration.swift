@@ -1,4 +1,4 @@
-package import ComdDomain
+package import ComdMessages
 
 extension Scene {
   /// Every answerable query of a kind with its answer, in a fixed order. Only references vary: each

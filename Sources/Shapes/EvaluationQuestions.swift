@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A question of an evaluation set.
 public struct WorldQuestion: Hashable, Sendable {

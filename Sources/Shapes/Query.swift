@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// How a question names an object: by colour, by form, or by both. At least one is set.
 public struct Reference: Hashable, Sendable {

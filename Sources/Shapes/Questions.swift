@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// A question with its true answer.
 public struct Exercise: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// One object in an image.
 public struct SceneObject: Hashable, Sendable {

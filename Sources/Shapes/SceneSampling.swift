@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 extension Scene {
   /// Samples a scene from `split`.

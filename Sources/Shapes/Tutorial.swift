@@ -1,6 +1,6 @@
 import CComdShapesModels
-import ComdChatTemplates
-import ComdDomain
+import ComdChat
+import ComdMessages
 import Foundation
 
 /// The inputs of docs/tutorial.md: two models, and images that show one of four kinds of ground.

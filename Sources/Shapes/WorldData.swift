@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdFormats
+import ComdMessages
 import Foundation
 
 /// Names of the files that `writeWorldData` writes.

@@ -1,8 +1,9 @@
-import ComdDomain
 import ComdFormats
+import ComdMessages
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import Foundation
 import TestSupport
 import Testing

@@ -1,10 +1,10 @@
 import Comd
-import ComdDistillation
-import Foundation
-import ComdLocks
+import ComdPlatform
 import ComdSettings
 import ComdShapes
-import ComdTasks
+import ComdSharedRules
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 

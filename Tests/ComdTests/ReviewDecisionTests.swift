@@ -1,13 +1,14 @@
-import ComdDomain
 import ComdFormats
+import ComdMessages
+import ComdPlatform
+import ComdSharedRules
+import ComdTaskRules
 import Foundation
-import ComdLocks
-import ComdTasks
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import ComdRecipes
+@testable import ComdTask
 
 @Suite("The decisions and the draws of a review")
 struct ReviewDecisionTests {

@@ -1,9 +1,10 @@
-import ComdDistillation
-import ComdDomain
-import ComdLocks
+import ComdClients
+import ComdMessages
+import ComdOpenEndedRules
+import ComdPlatform
 import ComdSettings
+import ComdSharedRules
 import ComdStore
-import ComdTasks
 import Foundation
 import TestSupport
 import Testing
@@ -51,6 +52,33 @@ struct RunOptionsTests {
       let settings = try resolve(self.options(config: text)).settings
       #expect(settings == resolved.settings, "\(text)", sourceLocation: place)
     }
+  }
+
+  @Test("warn of a setting without effect, unless it is in the unedited file that a run has saved")
+  func ineffectiveSettings() throws {
+    func warnings(_ options: RunOptions) throws -> Int {
+      let count = Mutex(0)
+      _ = try resolve(
+        options,
+        Reporter { event in
+          if "\(event)".contains("no effect") { count.withLock { $0 += 1 } }
+        })
+      return count.withLock { $0 }
+    }
+    let folder = try TemporaryFolder()
+    defer { withExtendedLifetime(folder) {} }
+    var options = options
+    options.set("pretrain.batch_size", to: "2")
+    #expect(try warnings(options) == 1)
+
+    let resolved = try resolve(options)
+    try options.save(resolved, in: folder.path("run"), .silent)
+    var saved = try RunOptions(config: folder.path("run/cluster.yaml"))
+    #expect(try warnings(saved) == 0)
+    saved.set("pretrain.min_steps", to: "2")
+    #expect(try warnings(saved) == 1)
+    let edited = try folder.write("run/cluster.yaml", resolved.savedText + "verify: 0\n")
+    #expect(try warnings(RunOptions(config: edited)) == 1)
   }
 
   @Test(

@@ -1,8 +1,13 @@
+import ComdClients
 import ComdFormats
-import Foundation
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 import ComdSettings
-import ComdTasks
+import ComdSharedRules
+import ComdSharedSteps
+import ComdStore
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 
@@ -121,6 +126,54 @@ final class ThermalImageTests: Sendable {
     #expect(next.settings.task?.pixelMapping == mapping)
   }
 
+  private func optionsWithoutPrompt(about images: [String]) throws -> RunOptions {
+    let lines = images.map { #"{"image": "\#($0)", "question": "what is it ?"}"# }
+    var options = RunOptions(teacher: teacher, images: folder.path("photos"))
+    options.instructions = try folder.write("questions.jsonl", lines.joined(separator: "\n"))
+    options.student = Self.models + "/student"
+    options.iterations = 1
+    options.maxTeacherRequests = 40
+    return options
+  }
+
+  @Test("without a prompt has the same rule, for the teacher, the student and its later use")
+  func withoutPrompt() async throws {
+    try writePhotos(12)
+    let options = try optionsWithoutPrompt(about: (0..<12).map { "\($0).tif" })
+    let result = try await Run(options, folder: folder.path("run")).start(threads: 1)
+    let mapping = try #require(try ImageProcessor.find(in: result.student)?.pixelMapping)
+    #expect(mapping.range.low < Self.cold && mapping.range.count < 400)
+    let sent = try server.questions.compactMap(Self.image)
+    #expect(sent.count { Set($0.pixels).count > 4 } >= 12)
+    let card = try String(contentsOfFile: result.student + "/README.md", encoding: .utf8)
+    #expect(card.contains("colors - \(mapping.range.low)"))
+    #expect(PredictionPlan.Request().pixelMapping(for: nil, ofModelAt: result.student) == mapping)
+
+    // A checkpoint is exported on top of this model.
+    let store = try RunStore(reading: folder.path("run"))
+    let base = try initialStudent(
+      Self.models + "/student", as: #require(store.trainings().first).plan.model,
+      inRun: store.folder)
+    #expect(try ImageProcessor.find(in: base)?.pixelMapping == mapping)
+
+    var flat = options
+    flat.pixelRange = PixelRange.full
+    let error = await #expect(throws: ComdError.self) {
+      try await Run(flat, folder: folder.path("flat"))
+    }
+    #expect(error?.description.contains("are blank") == true)
+  }
+
+  @Test("changes nothing for a run whose instructions name only the 8-bit images beside them")
+  func ordinaryImages() async throws {
+    try writePhotos(12)
+    let pixels = (0..<16 * 16 * 3).map { UInt8($0 % 251) }
+    try folder.write("photos/a.png", Image(width: 16, height: 16, pixels: pixels).png())
+    let run = try await Run(optionsWithoutPrompt(about: ["a.png"]), folder: folder.path("run"))
+    #expect(run.settings.endpoints[.teacher]?.pixelMapping == .standard)
+    #expect(run.settings.models.student.path == Self.models + "/student")
+  }
+
   @Test("is labeled, and a rerun stops if the added images are blank, although they are a minority")
   func blankBatch() async throws {
     @discardableResult
@@ -154,7 +207,7 @@ final class ThermalImageTests: Sendable {
       #expect(try ImageProcessor.find(in: path)?.pixelMapping.range.description == "29000-30000")
     }
     let saved = try RunSettings.load(file: folder.path("run/cluster.yaml"))
-    #expect(saved.task?.imageOptions.pixelRange == PixelRange(low: 29_000, high: 30_000))
+    #expect(saved.reading.imageOptions.pixelRange == PixelRange(low: 29_000, high: 30_000))
   }
 
   @Test("keeps the rule over reruns of predict, and reuses no answer of another rule")

@@ -1,14 +1,15 @@
-import ComdBlobStore
 import ClusterFixtures
-import ComdDomain
+import Comd
+import ComdBlobStore
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdMessages
+import ComdTransformer
+import Foundation
 import TestSupport
 import Testing
-import ComdTransformer
 
-@testable import ComdHub
+@testable import ComdClients
 
 @Suite("Commands with PEFT adapters and GGUF files", .timeLimit(.minutes(20)))
 struct AdapterCommandTests {

@@ -1,5 +1,7 @@
+import ComdLabeling
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import Foundation
 import TestSupport
 import Testing

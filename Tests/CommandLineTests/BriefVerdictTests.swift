@@ -1,9 +1,12 @@
-import ComdDomain
+import ComdMessages
+import ComdTask
 import Foundation
 import Testing
 
 @testable import Comd
-@testable import ComdTasks
+@testable import ComdLabeling
+@testable import ComdSharedSteps
+@testable import ComdTaskRules
 
 /// Expects a verdict to fit on a screen of 24 lines and 100 columns, with at most two things to do.
 func expectOneScreen(_ text: String, sourceLocation: SourceLocation = #_sourceLocation) {

@@ -1,11 +1,11 @@
 import ArgumentParser
-import ComdDatasets
+import ComdData
+import ComdTask
+import ComdTaskRules
+import ComdWire
 import Foundation
-import ComdRecipes
-import ComdTasks
 import TestSupport
 import Testing
-import ComdWireFormat
 
 @testable import CommandLineTool
 

@@ -1,9 +1,10 @@
-import ComdDomain
 import ComdFormats
-import Foundation
+import ComdMessages
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 

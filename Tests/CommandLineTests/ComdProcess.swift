@@ -1,5 +1,5 @@
+import ComdPlatform
 import Foundation
-import ComdLocks
 import Testing
 
 /// The `comd` executable that was built with these tests.

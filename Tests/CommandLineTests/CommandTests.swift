@@ -52,7 +52,7 @@ struct CommandTests {
       "init", "run", "coordinator", "worker", "status", "explain", "drain", "revoke", "pause",
       "resume", "backup", "report", "model info", "model convert",
       "model assemble", "generate", "parity logits", "parity gradients", "parity tokens",
-      "parity image", "parity training", "plan", "export",
+      "parity image", "plan", "export",
       "data check", "eval", "bench train", "bench prefill", "bench decode",
       "bench answer", "bench vision", "bench judge", "bench allreduce", "bench dispatch",
       "simulate",
@@ -62,19 +62,11 @@ struct CommandTests {
     for name in expected { #expect(names.contains(name), "\(name)") }
   }
 
-  @Test("prints the tables that the documentation quotes")
-  func documents() throws {
-    let document = URL(filePath: #filePath).deletingLastPathComponent()
-      .appending(path: "../../docs/training.md")
-    let blocks = try String(contentsOf: document, encoding: .utf8)
-      .components(separatedBy: "<!-- comd-dev ").dropFirst()
-    #expect(blocks.count == 4)
-    for block in blocks {
-      let parts = block.components(separatedBy: " -->\n")
-      let command = try ComdDev.parseAsRoot(parts[0].split(separator: " ").map(String.init))
-      let plan = try #require(command as? PlanTraining)
-      #expect(try parts[1] == plan.tables() + "\n<!-- end", "`make docs` regenerates it")
-    }
+  @Test("estimates the memory of training for each number of workers")
+  func plan() throws {
+    let command = try ComdDev.parseAsRoot(["plan", "--parameters", "134515008", "--workers", "8"])
+    let tables = try #require(command as? PlanTraining).tables()
+    #expect(tables.contains("| 8 | 8 | 513 | 1539 | 257 | 192 | 2502 |"))
   }
 
   @Test("with invalid arguments exits with 2, help and version with 0")

@@ -1,10 +1,11 @@
 import ClusterFixtures
-import Foundation
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 @Suite("A run on conversations with reference answers", .timeLimit(.minutes(20)))

@@ -52,7 +52,9 @@ struct DashboardProcessTests {
       await idle.last?.send("GET / HTTP/1.1\r\n")
     }
     // It still has file descriptors for its own work.
-    let request = "GET /report.json HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    let key = try #require(known.firstMatch(of: /#key=(\w+)/)).1
+    let request =
+      "GET /report.json HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer \(key)\r\n\r\n"
     #expect(try await exchange(request, port: port)?.body == "{}  ")
   }
 }

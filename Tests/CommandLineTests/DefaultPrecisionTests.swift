@@ -1,17 +1,18 @@
 import ComdCoordinatorCore
-import ComdDomain
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdMessages
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import CommandLineTool
 @testable import ComdCoordinatorRuntime
 @testable import ComdTransformer
+@testable import CommandLineTool
 
 @Suite("The default precision")
 struct DefaultPrecisionTests {
@@ -50,13 +51,14 @@ struct DefaultPrecisionTests {
     }
   }
 
-  private func settings(teacher: String) throws -> RunSettings {
+  private func settings(teacher: String, student: String? = nil) throws -> RunSettings {
     let text = """
       run: a
       models:
         teacher: { \(teacher) }
-        student: { path: \(small) }
+        student: { path: \(student ?? small) }
       data: { instructions: a.json, images: . }
+      finetune: { lora: true }
       """
     return try RunSettings.parse(text, file: folder.path("cluster.yaml"))
       .withModels(of: folder.path("run"), terminal)
@@ -66,6 +68,16 @@ struct DefaultPrecisionTests {
     let store = try RunStore(folder: folder.path("run"))
     defer { store.close() }
     try store.fixInputs([])
+  }
+
+  @Test(
+    "trains a student's language model in floats, and lets it answer like any other model",
+    .enabled(if: (try? Compute())?.canReadQuantized == true, "OpenBLAS computes only in f32"))
+  func student() throws {
+    let settings = try settings(teacher: "path: large", student: "large")
+    #expect(settings.finetune.adapters != nil)
+    #expect([.f32, .bf16].contains(settings.models.student.precision))
+    #expect(settings.answeringPrecision == settings.models.teacher.precision)
   }
 
   @Test("gives way to a configured one")

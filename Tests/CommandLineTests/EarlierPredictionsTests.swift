@@ -1,9 +1,8 @@
 import ComdBlobStore
-import ComdDomain
-import Foundation
-import ComdJSON
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 

@@ -1,6 +1,4 @@
 import CComdSQLite
-import ComdStore
-import ComdTasks
 import Foundation
 import TestSupport
 import Testing
@@ -54,7 +52,7 @@ struct EarlierVersionTests {
       let process = try ComdProcess(arguments, in: trial.folder.path, log: "info", reaction: nil)
       let (end, said) = (await process.end(), await process.said().joined())
       #expect(
-        end.status != 0 && said.contains(" \(old) is a run of comd 2.0 or older"), "\(arguments)")
+        end.status != 0 && said.contains(" \(old) has format 22"), "\(arguments)")
       #expect(try snapshot(of: old) == before, "\(arguments)")
     }
   }
@@ -105,39 +103,5 @@ struct EarlierVersionTests {
     let probabilities = try trial.lines("a.jsonl").first?["probabilities"] as? [String: Double]
     let blue = try #require(probabilities?["blue"])
     #expect(abs(blue - 0.001351) < 3e-6)
-  }
-}
-
-@Suite("A run of comd 3.0", .timeLimit(.minutes(20)))
-struct PreviousVersionTests {
-  @Test("is refused, and the advice trains a student without paying for an answer again")
-  func run() async throws {
-    let trial = try await TaskTrial(images: 120)
-    let server = try ScriptedServer { _, _ in .json(completion("sand")) }
-    defer { server.close() }
-    let old = trial.folder.path("old")
-    try trial.folder.write("old/cluster.yaml", "a key of that version: 1")
-    let dump = try String(contentsOfFile: fixture("EarlierVersions/run-3.0.sql"), encoding: .utf8)
-    try execute(dump, inRun: old)
-    let before = try snapshot(of: old)
-    let command = [
-      "run", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images, "--prompt",
-      "?", "--choices", "sand,water", "--student", TaskTrial.models + "/teacher:16", "--iterations",
-      "2", "--max-teacher-requests", "80", "--workers", "1",
-    ]
-
-    let resumed = ["run", "--config", old + "/cluster.yaml"]
-    for (arguments, status) in [(command, Int32(1)), (resumed, 1), (["status"], 2)] {
-      let refused = try await trial.comd(more: arguments + ["--dir", old], status: status)
-      #expect(refused.log.contains("\(old) is a run of comd 3.0"), "\(arguments)")
-      #expect(refused.log.contains("`--results-from \(old)`"), "\(arguments)")
-    }
-    #expect(try snapshot(of: old) == before)
-
-    try await trial.comd(
-      more: command + ["--dir", trial.folder.path("new"), "--results-from", old])
-    #expect(server.questions.isEmpty)
-    let verdict = try #require(try trial.report("new").verdict)
-    #expect(verdict.agreement.student.total == 14 && verdict.trainingImages == 42)
   }
 }

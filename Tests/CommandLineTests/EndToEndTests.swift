@@ -1,11 +1,12 @@
-import ComdStore
 import ClusterFixtures
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
+import ComdStore
 import Foundation
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 @Suite("The whole program", .timeLimit(.minutes(20)))

@@ -1,14 +1,14 @@
-import ComdDatasets
+import ComdData
 import ComdFormats
+import ComdTransformer
 import Foundation
 import ModelTools
 import TestSupport
 import Testing
-import ComdTransformer
 
 @testable import Comd
-@testable import CommandLineTool
 @testable import ComdStore
+@testable import CommandLineTool
 
 @Suite("A benchmark")
 struct EvaluationCommandTests {
@@ -32,9 +32,9 @@ struct EvaluationCommandTests {
     }
   }
 
-  /// Computed by hand: the choice is correct (1), yes is wrong (0), two of ten annotators agree
+  /// The choice is correct (1), yes is wrong (0), two of ten annotators agree
   /// (0.6), 3.4 is within 5 % of 3.5 (1), and one reply has no letter: 2.6 of 5.
-  @Test("with rows of each kind gets the score computed by hand")
+  @Test("with rows of each kind gets the expected score")
   func kinds() async throws {
     let people = (["blue", "blue"] + (0..<8).map { "x\($0)" }).map { "'\($0)'" }
     let table = try scratch.file(

@@ -1,11 +1,12 @@
-import ComdStore
 import ClusterFixtures
 import ComdCoordinatorRuntime
+import ComdStore
 import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 /// A run that uses `comd serve` for inference, and a script that copies the model for fine-tuning.

@@ -1,14 +1,14 @@
-import ComdDomain
+import ComdClients
 import ComdFormats
-import Foundation
-import ComdHTTPClient
+import ComdMessages
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdTaskRules
 @testable import CommandLineTool
-@testable import ComdTasks
 
 @Suite("A student with a fallback", .timeLimit(.minutes(20)))
 struct FallbackTests {

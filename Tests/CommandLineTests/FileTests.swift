@@ -1,12 +1,13 @@
-import ComdStore
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
+import ComdStore
+import ComdTransformer
 import Foundation
 import TestSupport
 import Testing
-import ComdTransformer
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 @testable import DeveloperTool
 
@@ -35,25 +36,6 @@ struct FileTests {
   let scratch: Scratch
 
   init() throws { scratch = try Scratch() }
-
-  @Test("as predictions may name question and answer in two ways")
-  func predictions() throws {
-    let file = try scratch.file(
-      "p.jsonl", "{\"id\": 7, \"answer\": \"A\"}\n\n{\"question_id\": \"x\", \"text\": \"B\"}\n")
-    #expect(try readPredictions(file) == ["7": "A", "x": "B"])
-    let wrong = try scratch.file("w.jsonl", "{\"id\": 7, \"answer\": \"A\"}\n{\"id\": 8}\n")
-    let error = #expect(throws: ComdError.self) { try readPredictions(wrong) }
-    #expect(error?.description.contains("line 2") == true)
-  }
-
-  @Test("as predictions may repeat an answer, but not contradict it")
-  func repeatedPredictions() throws {
-    let lines = ["A", "A", "B"].map { "{\"id\": 7, \"answer\": \"\($0)\"}\n" }
-    #expect(try readPredictions(scratch.file("same.jsonl", lines[0] + lines[1])) == ["7": "A"])
-    let other = try scratch.file("other.jsonl", lines.joined())
-    let error = #expect(throws: ComdError.self) { try readPredictions(other) }
-    #expect(error?.description.contains("line 3: a second, different answer") == true)
-  }
 
   @Test("as an evaluation set with predictions is scored, and is unavailable without them")
   func evaluation() async throws {

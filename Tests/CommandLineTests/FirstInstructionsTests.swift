@@ -1,16 +1,17 @@
 import ArgumentParser
 import ClusterFixtures
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import Foundation
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 @Suite("Instructions that the teacher generates", .timeLimit(.minutes(20)))

@@ -1,14 +1,16 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedRules
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
+@testable import ComdTask
 @testable import CommandLineTool
-@testable import ComdRecipes
 
 /// Copies of a JSON text, in each of which one number is one of these values.
 func withEachNumberReplaced(_ json: String, by values: [String]) -> [String] {

@@ -1,11 +1,11 @@
 import ComdBlobStore
-import ComdDomain
+import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdLocks
 import TestSupport
 import Testing
 
-@testable import ComdHub
+@testable import ComdClients
 
 private func snapshot(_ hub: TinyHub, _ file: String) -> String {
   hub.home.path("hub/models--owner--tiny/snapshots/\(TinyHub.commit)/\(file)")

@@ -1,15 +1,15 @@
-import ComdChatTemplates
-import ComdCoordinatorRuntime
-import ComdDomain
-import ComdFormats
-import Foundation
 import ComdBlobStore
-import ComdLocks
+import ComdChat
+import ComdCoordinatorRuntime
+import ComdFormats
+import ComdMessages
+import ComdPlatform
+import ComdTransformer
+import Foundation
 import TestSupport
 import Testing
-import ComdTransformer
 
-@testable import ComdHub
+@testable import ComdClients
 
 /// A mock Hub on loopback with one model, `owner/tiny`: a small random SmolVLM.
 final class TinyHub: Sendable {

@@ -1,8 +1,7 @@
 import ComdBlobStore
-import ComdDatasets
-import ComdDomain
+import ComdData
+import ComdMessages
 import Foundation
-import ComdJSON
 import TestSupport
 import Testing
 

@@ -1,9 +1,11 @@
 import ComdCoordinatorRuntime
-import ComdDomain
 import ComdFormats
-import ComdLocks
+import ComdMessages
+import ComdOpenEndedRules
+import ComdPlatform
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
 import Foundation
 import TestSupport
 import Testing
@@ -159,7 +161,7 @@ final class InstructionRunTests {
   }
 
   @Test(
-    "says that validation images look like training images, unless all show different scenes",
+    "says that validation images look like training images only if most show one scene",
     arguments: [1, 5, 50])
   func lookalikes(scenes: Int) async throws {
     let options = try writeInstructions()
@@ -171,7 +173,7 @@ final class InstructionRunTests {
       try trial.folder.write("lines/\(number).png", image.png())
     }
     let (output, log) = try await run(options + ["--resolution", "16"])
-    let hasCopies = scenes < 50
+    let hasCopies = scenes == 1
     #expect(try trial.report("run").instructionVerdict?.lookalikes == (hasCopies ? 10 : 0))
     #expect(log.contains("look like training images") == hasCopies)
     #expect(output.contains("look like training images") == hasCopies)

@@ -1,11 +1,13 @@
-import ComdDomain
-import ComdEvaluation
-import ComdTasks
+import ComdData
+import ComdMessages
+import ComdOpenEnded
+import ComdOpenEndedRules
 import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import ComdStore
 
 @Suite("The wording of a verdict on instructions")
@@ -22,6 +24,7 @@ struct InstructionVerdictTextTests {
         text: text, images: [Digest(words: (UInt64(number), UInt64(count), 0, 0))], skill: skill,
         teacher: text, answers: credits.map { .init(text, agreement: $0) })
       question.control = .init(text, agreement: control ?? !learned ? 1 : 0)
+      question.matched = question.control.map { [$0] }
       return question
     }
   }
@@ -67,14 +70,20 @@ struct InstructionVerdictTextTests {
     #expect(paragraph.contains("--resolution") && !text.contains("has learned"))
   }
 
-  @Test("names a skill as learned only if the student beats the control there")
+  @Test("names a skill as learned only if the student beats the matched control there")
   func skillsAndControl() throws {
-    let asked =
-      questions(30, "color", learned: true)
-      + questions(31, "position", learned: true, control: true)
+    var position = questions(31, "position", learned: true)
+    for index in position.indices { position[index].matched = [position[index].answers[1]] }
+    let asked = questions(30, "color", learned: true) + position
     let text = reportText(try report(asked))
     #expect(text.contains("It has learned: color.\n"))
-    #expect(text.contains(/position +31 .* 100 % +\+0 \(/), "\(text)")
+    #expect(text.contains("Given images of the same kind, it agrees on 50.8 %"))
+    #expect(text.contains(/position +31 .* 0 % +100 % +\+0 \(/), "\(text)")
+
+    var unmatched = asked
+    for index in unmatched.indices { unmatched[index].matched = nil }
+    let earlier = reportText(try report(unmatched))
+    #expect(earlier.hasPrefix("The student has improved.") && !earlier.contains("It has learned"))
   }
 
   @Test("advises on each skill with enough questions and mistakes, and no gain over the control")
@@ -88,7 +97,7 @@ struct InstructionVerdictTextTests {
       + guessed(22, "counting") + guessed(23, "my own") + guessed(9, "activity")
       + questions(30, "presence", learned: true, control: true)
     let lines = reportText(try report(asked)).split(separator: "\n")
-    let advice = lines.filter { $0.hasPrefix("It does not clearly beat the control at") }
+    let advice = lines.filter { $0.hasPrefix("It does not clearly beat the matched control at") }
     try #require(advice.count == 4)
     #expect(advice[0].contains("at: counting.") && advice[0].contains("more images"))
     #expect(advice[1].contains("at: reading.") && advice[1].contains("--resolution"))

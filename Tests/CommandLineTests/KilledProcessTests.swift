@@ -1,10 +1,11 @@
-import ComdStore
 import ClusterFixtures
 import ComdCoordinatorRuntime
+import ComdStore
 import Foundation
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 @Suite("A run whose processes are killed", .timeLimit(.minutes(20)))

@@ -1,13 +1,14 @@
 import ComdCoordinatorRuntime
+import ComdSettings
+import ComdTaskRules
 import Foundation
 import Logging
-import ComdSettings
-import ComdTasks
 import TestSupport
 import Testing
 
-@testable import ComdDatasets
-@testable import ComdRecipes
+@testable import ComdData
+@testable import ComdSharedSteps
+@testable import ComdTask
 
 @Suite("A table of labels")
 struct LabelTableTests {

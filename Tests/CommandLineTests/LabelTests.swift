@@ -1,15 +1,17 @@
-import ComdDistillation
-import ComdDomain
-import ComdFormats
 import ArgumentParser
-import Foundation
-import ComdLocks
+import ComdFormats
+import ComdLabeling
+import ComdMessages
+import ComdPlatform
+import ComdSharedRules
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 extension TaskTrial {

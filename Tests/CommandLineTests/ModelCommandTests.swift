@@ -1,13 +1,13 @@
-import CommandLineTool
-import ComdDomain
 import ComdFormats
-import Foundation
 import ComdKernels
-import ModelTools
+import ComdMessages
 import ComdShapes
+import ComdTransformer
+import CommandLineTool
+import Foundation
+import ModelTools
 import TestSupport
 import Testing
-import ComdTransformer
 
 @testable import DeveloperTool
 

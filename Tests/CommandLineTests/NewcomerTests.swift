@@ -1,11 +1,13 @@
-import ComdDomain
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
 import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import ComdTasks
+@testable import ComdTask
+@testable import ComdTaskRules
 
 @Suite("A new user", .timeLimit(.minutes(20)))
 struct NewcomerTests {

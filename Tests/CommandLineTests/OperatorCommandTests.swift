@@ -1,5 +1,6 @@
 import ClusterFixtures
 import Comd
+import ComdSharedSteps
 import ComdStore
 import Foundation
 import TestSupport

@@ -1,9 +1,8 @@
-import ComdDomain
 import ComdFormats
+import ComdMessages
+import ComdPlatform
+import ComdTaskRules
 import Foundation
-import ComdJSON
-import ComdLocks
-import ComdTasks
 import TestSupport
 import Testing
 

@@ -1,7 +1,9 @@
+import ComdSharedSteps
 import Foundation
 import Testing
 
 @testable import Comd
+@testable import ComdTask
 @testable import CommandLineTool
 
 @Suite("Untrusted text")

@@ -1,10 +1,11 @@
-import ComdEvaluation
+import ComdData
+import ComdOpenEndedRules
 import ComdStore
-import ComdTasks
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 
 @Suite("A run that fine-tunes LoRA adapters in w8a8", .timeLimit(.minutes(20)))
 struct QuantizedTrainingRunTests {

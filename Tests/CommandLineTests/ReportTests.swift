@@ -1,12 +1,13 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdEvaluation
+import ComdData
+import ComdMessages
 import Foundation
 import Testing
 
 @testable import Comd
-@testable import CommandLineTool
+@testable import ComdSharedSteps
 @testable import ComdStore
+@testable import CommandLineTool
 
 /// A report of two iterations, the second still in progress.
 let exampleReport = """

@@ -1,7 +1,8 @@
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 

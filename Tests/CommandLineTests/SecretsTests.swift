@@ -1,6 +1,6 @@
 import ClusterFixtures
+import ComdPlatform
 import Foundation
-import ComdLocks
 import TestSupport
 import Testing
 

@@ -1,7 +1,7 @@
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import Foundation
 import TestSupport
 import Testing
 

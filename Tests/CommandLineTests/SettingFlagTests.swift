@@ -1,11 +1,12 @@
 import ArgumentParser
-import ComdDistillation
-import ComdDomain
+import ComdMessages
+import ComdSharedRules
 import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdClients
 @testable import ComdSettings
 @testable import CommandLineTool
 
@@ -157,30 +158,5 @@ struct SettingFlagTests {
     #expect(lines.first?.hasPrefix("--images: missing") == true)
     #expect(lines.contains { $0.hasPrefix("finetune.bach_size: unknown key; did you mean 'batch") })
     #expect(lines.last == "--target: only for a run with --prompt")
-  }
-
-  @Test("that were removed get their advice, as removed keys and commands do")
-  func removed() async throws {
-    for removed in RemovedName.all {
-      switch removed.kind {
-      case .key(let key):
-        #expect(!SettingsTable.all.contains { $0.info.key == key })
-        for arguments in [try config([key: "1"]), ["--set", key + "=1"]] {
-          let error = #expect(throws: SettingsError.self) { try settings(arguments) }
-          #expect(error?.description.contains(removed.advice) == true, "\(key)")
-        }
-      case .flag(let name, let commands):
-        for command in commands {
-          try await expect(command + " --" + name, toSay: removed.advice)
-        }
-      case .command(let name): try await expect(name, toSay: removed.advice)
-      }
-    }
-  }
-
-  private func expect(_ commandLine: String, toSay advice: String) async throws {
-    let arguments = commandLine.split(separator: " ").map(String.init)
-    #expect(RemovedName.problem(inArguments: arguments)?.contains(advice) == true)
-    #expect(await execute(arguments) == .usage)
   }
 }

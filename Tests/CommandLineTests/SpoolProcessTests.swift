@@ -1,10 +1,9 @@
 import ClusterFixtures
-import ComdDomain
-import Foundation
 import ComdBlobStore
-import ComdWireFormat
+import ComdMessages
+import ComdWire
+import Foundation
 import Testing
-import ComdTransport
 
 @testable import Comd
 @testable import CommandLineTool

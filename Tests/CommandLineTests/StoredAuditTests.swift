@@ -1,12 +1,12 @@
 import ComdBlobStore
-import ComdDomain
-import Foundation
+import ComdMessages
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
-@testable import ComdTasks
+@testable import ComdTaskRules
 
 @Suite("A fallback's audit over several calls")
 struct StoredAuditTests {

@@ -1,3 +1,4 @@
+import ComdSharedSteps
 import Testing
 
 @testable import Comd
@@ -52,8 +53,8 @@ struct SupportTests {
 
   @Test("numbers are abbreviated")
   func short() {
-    #expect(Comd.short(1_234.5) == "1234" || Comd.short(1_234.5) == "1235")
-    #expect(Comd.short(0.1234) == "0.123")
+    #expect(ComdSharedSteps.short(1_234.5) == "1234" || ComdSharedSteps.short(1_234.5) == "1235")
+    #expect(ComdSharedSteps.short(0.1234) == "0.123")
   }
 
   @Test("a dumb terminal and COLUMNS are honored")

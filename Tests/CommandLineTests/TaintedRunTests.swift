@@ -1,12 +1,13 @@
 import ClusterFixtures
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
 import ComdStore
 import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
 
 /// Finds a worker faulty just before the run in this folder has written its student.
 private func taint(_ run: String, by worker: String) throws {

@@ -1,12 +1,15 @@
-import ComdDomain
 import ComdFormats
-import Foundation
+import ComdMessages
+import ComdSharedRules
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdSharedSteps
+@testable import ComdTask
 @testable import CommandLineTool
 
 /// A folder of Shapes images, and commands for a task about them.

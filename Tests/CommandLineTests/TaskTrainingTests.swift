@@ -1,8 +1,11 @@
-import ComdDomain
+import Comd
 import ComdFormats
-import Foundation
+import ComdMessages
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 

@@ -1,15 +1,17 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import Foundation
-import ComdLocks
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 import TestSupport
 import Testing
 
 @testable import Comd
+@testable import ComdTask
 @testable import CommandLineTool
 
 /// An endpoint that answers with the model that it has loaded, whatever a request names.

@@ -1,12 +1,13 @@
-import ComdStore
 import ClusterFixtures
 import ComdCoordinatorRuntime
+import ComdPlatform
+import ComdStore
+import ComdWire
 import Foundation
-import ComdLocks
 import Testing
-import ComdTransport
 
 @testable import Comd
+@testable import ComdSharedSteps
 @testable import CommandLineTool
 
 /// A run with injected faults, and the same run without faults as a baseline.

@@ -3,8 +3,10 @@ import Foundation
 import Testing
 
 @testable import Comd
-@testable import CommandLineTool
+@testable import ComdOpenEnded
+@testable import ComdSharedSteps
 @testable import ComdStore
+@testable import CommandLineTool
 
 private let top = URL(filePath: #filePath).deletingLastPathComponent()
   .deletingLastPathComponent().deletingLastPathComponent().path

@@ -4,49 +4,37 @@ import Testing
 
 @Suite("The boundary between the recipes and the coordinator")
 struct RecipeBoundaryTests {
-  /// The coordinator's files, apart from its pages and reports, which may display any method.
   private let coordinatorFiles: [TidyTests.SourceFile]
 
   init() throws {
-    let displays = ["Sources/Coordinator/Dashboard/", "Sources/Coordinator/Store/Records/"]
     coordinatorFiles = try TidyTests.files("Sources/Coordinator", endings: [".swift"])
-      .filter { file in !displays.contains(where: file.path.hasPrefix) }
     try #require(coordinatorFiles.count > 50)
   }
 
   private func isComment(_ line: Substring) -> Bool { line.drop { $0 == " " }.hasPrefix("//") }
 
-  @Test("leaves the paper's loop in one function of at most 80 lines, without its comments")
+  @Test("leaves the paper's loop in one function of at most 30 lines, without its comments")
   func paperLoop() throws {
     let files = try TidyTests.files("Sources/Recipes", endings: ["CompetitiveRecipe.swift"])
     let lines = try #require(files.first).lines
     let start = try #require(lines.firstIndex { $0.hasPrefix("func competitiveDistillation(") })
     let end = try #require(lines[start...].firstIndex(of: "}"))
-    #expect(lines[start...end].count { !isComment($0) } <= 80)
+    #expect(lines[start...end].count { !isComment($0) } <= 30)
   }
 
   @Test("lets no code outside of labeling's own files name it, or ask whether a run is labeling")
   func labeling() throws {
     let own = [
-      "Sources/Recipes/Labeling", "Sources/Method/Tasks/Certification/", "Sources/Comd/Label/",
-      "Sources/CommandLine/Commands/Data/Label.swift",
+      "Sources/Recipes/Labeling", "Sources/Comd/Label/",
+      "Sources/CommandLine/Commands/Data/Label.swift", "Sources/Recipes/Shared/Steps/Migrations/",
     ]
-    let pattern = /\w*Labeling\w*|\.labeling\b|LabelSummary|\.goal\b|"comd label"/
+    let pattern =
+      /\b(?!ComdLabeling\b)\w*Labeling\w*|\.labeling\b|LabelSummary|\.goal\b|"comd label"/
     for file in try TidyTests.files("Sources", endings: [".swift"])
     where !own.contains(where: file.path.hasPrefix) {
       for (number, line) in file.lines.enumerated() where !isComment(line) {
         if line.contains(pattern) { Issue.record("\(file.path):\(number + 1): \(line)") }
       }
-    }
-  }
-
-  @Test("keeps the modules of the methods out of the coordinator")
-  func imports() {
-    let methods: Set<Substring> = [
-      "ComdRecipes", "ComdDistillation", "ComdTasks", "ComdProbing", "ComdEvaluation",
-    ]
-    for file in coordinatorFiles {
-      #expect(methods.isDisjoint(with: TidyTests.imports(of: file)), "\(file.path)")
     }
   }
 

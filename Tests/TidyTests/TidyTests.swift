@@ -53,14 +53,14 @@ struct TidyTests {
   @Test(
     "keeps clocks, files and sockets out of the modules that decide",
     arguments: [
-      "Common/ModelTypes", "Common/Domain", "Method/Distillation", "Protocol/ExchangePlan",
-      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "Engine/ChatTemplates",
-      "Common/JSON", "../Development/Simulation",
+      "Common/Basics/JSON", "Protocol/Messages", "Engine/Chat", "Data/Text",
+      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "Recipes/OpenEnded/Rules",
+      "../Development/Simulation",
     ])
   func pureModules(folder: String) throws {
     let allowed: Set<Substring> = [
-      "ComdModelTypes", "ComdDomain", "ComdDistillation", "ComdExchangePlan",
-      "ComdCoordinatorCore", "ComdWorkerCore", "ComdChatTemplates", "ComdJSON", "HeapModule",
+      "ComdBasics", "ComdMessages", "ComdChat", "ComdData", "ComdSharedRules",
+      "ComdCoordinatorCore", "ComdWorkerCore", "HeapModule",
     ]
     let files = try Self.files("Sources/\(folder)")
     try #require(!files.isEmpty, "no sources found in \(folder)")
@@ -86,16 +86,17 @@ struct TidyTests {
     for file in try Self.files("Sources") + Self.files("Development") {
       let text = file.lines.joined(separator: "\n")
       // `ChildProcess` has no default for them.
-      #expect(
-        !text.contains("Process()") || file.path.hasSuffix("/ChildProcess.swift"), "\(file.path)")
+      let startsProcesses = text.contains("Process()") || text.contains("import Subprocess")
+      #expect(!startsProcesses || file.path.hasSuffix("/ChildProcess.swift"), "\(file.path)")
     }
   }
 
-  @Test("takes every Mutex from Locks, so that ThreadSanitizer sees it")
+  @Test("takes every Mutex from Platform, so that ThreadSanitizer sees it")
   func locks() throws {
     for file in try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
-    where !file.path.hasPrefix("Sources/Common/Locks/") {
-      #expect(!Self.imports(of: file).contains("Synchronization"), "\(file.path): import Locks")
+    where file.path != "Sources/Common/Platform/Mutex.swift" {
+      #expect(
+        !Self.imports(of: file).contains("Synchronization"), "\(file.path): import ComdPlatform")
     }
   }
 

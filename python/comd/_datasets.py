@@ -11,7 +11,7 @@ import os
 import re
 import sys
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -96,26 +96,31 @@ def read_image(path: str) -> bytes:
     raise DatasetError(f"cannot read the image {path!r}: {reason}. Restore it, or remove its row")
 
 
-def images_in(value: Any, origin: str | None) -> list[bytes]:
-    """Returns the bytes of each image in a cell."""
-    values = value if isinstance(value, list) else [value]
-    found = []
-    for item in values:
-        if isinstance(item, dict) and set(item) == {"bytes", "path"}:
-            content = item["bytes"]
-            if content is None and item["path"]:
-                content = read_image(confined(item["path"], origin) if origin else item["path"])
-            if content:
-                found.append(content)
-        elif isinstance(item, dict | list):
-            found += images_in(list(item.values()) if isinstance(item, dict) else item, origin)
-        elif isinstance(item, bytes) and item.startswith((b"\xff\xd8\xff", b"\x89PNG")):
-            found.append(item)
-        elif hasattr(item, "getbands"):  # a Pillow image, from a `map` or a transform
-            buffer = io.BytesIO()
-            (item.convert("RGB") if item.mode == "CMYK" else item).save(buffer, "PNG")
-            found.append(buffer.getvalue())
-    return found
+def with_image_names(value: Any, origin: str | None, store: Callable[[bytes], str]) -> Any:
+    """Returns a cell in which each image is replaced by the name that `store` gives it."""
+    if isinstance(value, dict) and set(value) == {"bytes", "path"}:
+        content = value["bytes"]
+        if content is None and value["path"]:
+            content = read_image(confined(value["path"], origin) if origin else value["path"])
+        return store(content) if content else None
+    if isinstance(value, dict):
+        return {name: with_image_names(inner, origin, store) for name, inner in value.items()}
+    if isinstance(value, list):
+        return [with_image_names(inner, origin, store) for inner in value]
+    if isinstance(value, bytes):
+        return store(value) if value.startswith((b"\xff\xd8\xff", b"\x89PNG")) else None
+    if hasattr(value, "getbands"):  # a Pillow image, from a `map` or a transform
+        buffer = io.BytesIO()
+        (value.convert("RGB") if value.mode == "CMYK" else value).save(buffer, "PNG")
+        return store(buffer.getvalue())
+    return value
+
+
+def has_only(names: list[str], value: Any) -> bool:
+    """Whether a cell has nothing but these names, in a list or alone."""
+    if isinstance(value, list):
+        return all(has_only(names, inner) for inner in value)
+    return value is None or (isinstance(value, str) and value in names)
 
 
 def suffix_of(content: bytes) -> str | None:
@@ -177,21 +182,24 @@ def record(
     """Converts a row to a comd record, and saves its images. For `origin`, see `confined`."""
     written: dict[str, Any] = {}
     images: list[str] = []
-    for column, value in row.items():
-        if found := images_in(value, origin):
-            images += [
-                save(content, folder, number, len(images) + place)
-                for place, content in enumerate(found)
-            ]
-        elif (
-            column == "texts"
-            and isinstance(value, list)
-            and all(isinstance(turn, dict) for turn in value)
-        ):
+
+    def store(content: bytes) -> str:
+        images.append(save(content, folder, number, len(images)))
+        return images[-1]
+
+    for column, cell in row.items():
+        earlier = len(images)
+        value = with_image_names(cell, origin, store)
+        if value is None or (len(images) > earlier and has_only(images[earlier:], value)):
+            continue
+        is_turns = isinstance(value, list) and all(isinstance(turn, dict) for turn in value)
+        if column == "texts" and is_turns:
             written["messages"] = messages(value)
-        elif value is not None and not isinstance(value, bytes):
+        else:
             written[column] = value
-    written.pop("images", None)
+    paths = written.get("images")
+    if images or not (isinstance(paths, list) and paths):
+        written.pop("images", None)
     if len(images) == 1:
         written["image"] = images[0]
     elif images:
@@ -295,9 +303,10 @@ def export_dataset(
 ) -> ExportedDataset:
     """Writes a dataset as `out/records.jsonl` and `out/images/`.
 
-    Columns keep their names. Images become file names, a `ClassLabel` becomes the name of its
-    class, and FineVision's `texts` becomes `messages`. Encoded images are copied; those that a
-    transform has decoded are saved as PNG. Repeating an export resumes it.
+    Columns keep their names. Images become file names, also inside `messages`, and are listed in
+    `image` or `images`. A `ClassLabel` becomes the name of its class, and FineVision's `texts`
+    becomes `messages`. Encoded images are copied; those that a transform has decoded are saved as
+    PNG. Repeating an export resumes it.
 
     Args:
         source: a dataset, its Hub ID, a Parquet file, or a folder of Parquet files.

@@ -24,7 +24,7 @@ WHITE_IS_ZERO = 0
 
 
 class PixelMapping(NamedTuple):
-    """How 16-bit values and an alpha channel become 8-bit RGB; see docs/pixels.md."""
+    """How 16-bit values and an alpha channel become 8-bit RGB; see docs/data.md."""
 
     range: tuple[int, int]
     ignores_alpha: bool

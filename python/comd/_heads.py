@@ -37,7 +37,7 @@ def most_probable(part: Mapping[str, Any], heads: Iterator[Sequence[float]]) -> 
     """Returns the most probable value of a part of the answer, and its probability.
 
     Args:
-        part: as in the metadata `answer` of an exported classifier; see docs/onnx.md.
+        part: as in the metadata `answer` of an exported classifier; see docs/predict.md.
         heads: the probabilities of each head. The part consumes those that belong to it.
     """
     if "one_of" in part:

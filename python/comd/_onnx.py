@@ -199,10 +199,11 @@ def fits(pixels: NDArray[Any], batch: list[NDArray[Any]]) -> bool:
 
 def metadata_of(session: Any, path: str) -> dict[str, str]:
     metadata: dict[str, str] = session.get_modelmeta().custom_metadata_map
-    if metadata.get("comd_format") != FORMAT:
-        raise ComdError(
-            f"{path} is not from `comd export` of this version of comd: export the student again", 2
-        )
+    version = metadata.get("comd_format", "")
+    if version.isdecimal() and int(version) > int(FORMAT):
+        raise ComdError(f"{path} was written by a newer version of comd; use that version", 2)
+    if version != FORMAT:
+        raise ComdError(f"{path} is not from `comd export`: export the student again", 2)
     return metadata
 
 

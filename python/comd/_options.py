@@ -12,7 +12,6 @@ from typing import Any, Literal
 
 from comd._images import StrPath
 from comd._settings import (
-    REMOVED,
     REPEATED,
     SWITCHES,
     AnsweringSettings,
@@ -41,7 +40,8 @@ class TrainingOptions(EndpointSettings, PlanSettings, StudentSettings, TaskOptio
 
     Attributes:
         config: a config file with the run's settings. The other arguments override its keys.
-        set: values for any keys of a config file, such as `{"finetune.batch_size": 8}`.
+        set: values for any keys of a config file, such as `{"finetune.batch_size": 8}`. None
+            selects the default, even if the config file has a value.
         results_from: the folder of another run, whose answers are reused. They count toward
             `max_teacher_requests`; with 0, the teacher gets no request.
         workers: the number of worker processes.
@@ -125,14 +125,14 @@ class LoadOptions(InferenceOptions, total=False):
 
 # The options that take two numbers, and what the program expects between them.
 PAIR_SEPARATORS = {"teacher_price": ",", "pixel_range": "-"}
+# The texts that `--set` takes for None, unless they are quoted.
+YAML_NULLS = {"null", "Null", "NULL", "~"}
 
 
 def require_known(options: Mapping[str, object], declaration: type) -> None:
     """Raises `TypeError` for a keyword that is not declared, as Python does for a signature."""
     known = declaration.__annotations__
     for name in options:
-        if name in REMOVED and name not in known:
-            raise TypeError(f"the keyword argument {name!r} was removed: {REMOVED[name]}")
         if name not in known:
             similar = difflib.get_close_matches(name, known, n=1)
             hint = f"did you mean {similar[0]!r}?" if similar else f"see {declaration.__name__}"
@@ -161,7 +161,7 @@ def option_values(name: str, value: Any) -> list[str]:
         return [f"{key}={setting_text(setting)}" for key, setting in value.items()]
     if name == "recall" or name in REPEATED:
         if isinstance(value, Mapping):
-            return [f"{choice}={text}" for choice, text in value.items()]
+            return [f"{choice}={text}" for choice, text in value.items() if text is not None]
         return [os.fspath(file) for file in value]
     if name in PAIR_SEPARATORS:
         if not isinstance(value, list | tuple) or len(value) != 2:
@@ -176,8 +176,8 @@ def option_values(name: str, value: Any) -> list[str]:
 
 
 def setting_text(value: Any) -> str:
-    """Writes a value for `--set`. JSON is also YAML."""
-    if isinstance(value, str | os.PathLike):
+    """Writes a value for `--set`. JSON is also YAML, so None becomes null: the default."""
+    if isinstance(value, str | os.PathLike) and os.fspath(value) not in YAML_NULLS:
         return str(os.fspath(value))
     return json.dumps(value, ensure_ascii=False, default=os.fspath)
 

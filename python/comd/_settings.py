@@ -151,12 +151,3 @@ SWITCHES = ["calibration", "allow_blank_images"]
 
 # The settings whose flag is repeated for each item.
 REPEATED = ["labels", "describe"]
-
-# What replaces each keyword of an earlier version.
-REMOVED = {
-    "finetune_encoder": (
-        "a classifier's encoder is frozen. For more accuracy, name another encoder or a "
-        "vision-language model with --student"
-    ),
-    "trial": "omit it. The check runs no timed trial; `comd run --preview` measures the teacher",
-}

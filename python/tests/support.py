@@ -3,6 +3,7 @@
 import contextlib
 import importlib.util
 import io
+import os
 import shutil
 import tempfile
 import unittest
@@ -21,6 +22,8 @@ TASK = {
     "workers": 1,
 }
 CLASSIFIER_TASK = TASK | {"student": "teacher:48", "learning_rate": None}
+
+thorough = unittest.skipUnless(os.environ.get("COMD_THOROUGH"), "slow: run with THOROUGH=1")
 
 
 def needs(package):

@@ -31,44 +31,23 @@ class DocumentTests(unittest.TestCase):
         self.assertEqual(printed.splitlines()[0], "good-enough")
         self.assertEqual(self.answers("tutorial/python.jsonl"), answers)
 
-    def test_the_readme_trains_labels_and_predicts_from_the_shell_and_from_python(self):
-        launcher.call("comd", "shapes", "tutorial", "--out", self.folder)
-        for image in sorted((self.folder / "photos").iterdir())[200:]:
-            image.unlink()
-        url = self.processes.serve("teacher")
-        shell, python = (launcher.code_blocks("README.md", name) for name in ("sh", "python"))
-        prompt = (
-            "This is a close-up of a hot-rolled steel strip. Which surface defect does it show?"
-        )
-        choices = '"crazing,inclusion,patches,pitted surface,rolled-in scale,scratches"'
-        for real, built_in in {
-            "http://localhost:8000/v1": url,
-            "--images steel/": "--images photos/",
-            "new-steel/": "new-photos/",
-            "0001.jpg": "000.png",
-            prompt: PROMPT,
-            choices: ",".join(CHOICES) + " --student student",
-        }.items():
-            self.assertIn(real, shell + python)
-            shell, python = shell.replace(real, built_in), python.replace(real, built_in)
-        self.processes.shell(shell)
-        printed = launcher.call(sys.executable, "-c", python, cwd=self.folder).stdout
-        self.assertEqual(len((self.folder / "labels.jsonl").read_text().splitlines()), 200)
-        self.assertEqual(printed.split()[0], self.answers("answers.jsonl")[0]["answer"])
+    def test_the_readme_trains_a_student_and_predicts_with_it(self):
+        output = self.processes.shell(launcher.code_blocks("README.md", "sh"))
+        self.assertIn("The student is good enough", output)
+        self.answers("answers.jsonl")
 
     @unittest.skipUnless(shutil.which("ffmpeg"), "ffmpeg is not installed: run `make test-tools`")
     def test_the_guide_to_video_labels_each_second_of_each_video(self):
         launcher.call("comd", "shapes", "tutorial", "--out", self.folder)
         (self.folder / "videos").mkdir()
         # Each video shows 20 consecutive images of the tutorial, for one second each.
-        starts = {f"videos/clip {number}.mp4": 20 * number for number in range(5)} | {
-            "new.mp4": 100
-        }
+        starts = {f"videos/clip {number}.mp4": 20 * number for number in range(5)}
         for video, start in starts.items():
             source = ["-framerate", 1, "-start_number", start, "-i", "photos/%03d.png"]
             output = ["-r", 10, "-t", 20, "-crf", 0, video]
             launcher.call("ffmpeg", "-nostdin", *source, *output, cwd=self.folder)
-        commands = launcher.code_blocks("docs/video.md", "sh")
+        commands = launcher.code_blocks("docs/data.md", "sh")
+        commands = commands[commands.index("for video in") :]
         for real, built_in in {
             "http://gpu-box:8000/v1": "teacher --student teacher:48",
             "Which material is this?": PROMPT,
@@ -83,9 +62,9 @@ class DocumentTests(unittest.TestCase):
 
         frames = [f"clip {number}/{second:06}.jpg" for number in range(5) for second in range(20)]
         self.assertEqual([row["image"] for row in rows("frames.csv")], frames)
-        found = [row["answer"] for row in rows("frames.csv") + rows("new.csv")]
-        labels = [row["label"] for row in rows("labels.csv")]
-        self.assertGreater(sum(a == b for a, b in zip(found, labels, strict=True)), 100)
+        found = [row["answer"] for row in rows("frames.csv")]
+        labels = [row["label"] for row in rows("labels.csv")[:100]]
+        self.assertGreater(sum(a == b for a, b in zip(found, labels, strict=True)), 83)
 
     def test_the_references_are_those_of_this_program(self):
         script = launcher.TOP / "scripts/references.py"

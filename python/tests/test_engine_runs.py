@@ -20,7 +20,7 @@ import altered_engine
 import comd
 import launcher
 from altered_engine import pause_after, read_calls
-from support import CHOICES, PROMPT, needs
+from support import CHOICES, PROMPT, needs, thorough
 
 if importlib.util.find_spec("peft"):
     import torch
@@ -250,6 +250,7 @@ class FaultTests(RunTestCase):
         self.assertRegex(logs, "the PyTorch engine was killed.* Restarting it")
         self.assertGreaterEqual(len({call["process"] for call in read_calls(run.folder)}), 3)
 
+    @thorough
     def test_noise_and_a_nan_exclude_nobody_but_another_layout_does(self):
         run = self.new_run()
         self.start_cluster(run, [*2 * [altered_engine.Noisy], altered_engine.OtherLayout])
@@ -267,6 +268,7 @@ class FaultTests(RunTestCase):
         self.assertGreater(len(first & second), 10)
         self.assertLessEqual(len(first | second), steps)
 
+    @thorough
     def test_a_hung_child_is_replaced_and_an_overlong_sample_is_skipped(self):
         labels = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "labels.jsonl")
         lines = [{"image": f"{index:03}.png", "label": "sand"} for index in range(100)]
@@ -291,6 +293,7 @@ class FaultTests(RunTestCase):
 
 
 class PlacementTests(RunTestCase):
+    @thorough
     def test_a_step_uploads_the_weights_once_and_downloads_a_gradient_for_each_rank(self):
         run = self.new_run()
         self.start_local(run, altered_engine.Simulated)

@@ -254,16 +254,18 @@ comd.load("runs/first/student")
         from PIL import Image
 
         Image.open(self.files[0]).convert("RGB").save("photo.jpg", quality=100)
-        os.unlink("gpu.onnx")
-        launcher.call("bash", "-e", "-c", launcher.code_blocks("docs/onnx.md", "sh"))
-        code = launcher.code_blocks("docs/onnx.md", "python")
-        code = code.replace(f'providers=["{WEBGPU}"], cpu_fallback=False', "")
+        commands = launcher.code_blocks("docs/predict.md", "sh").splitlines()
+        [command] = [line for line in commands if line.startswith("comd export")]
+        launcher.call("bash", "-c", command.replace("runs/classifier", "runs/first"))
+        code = launcher.code_blocks("docs/predict.md", "python")
         lines = launcher.call(sys.executable, "-c", code).stdout.splitlines()
-        self.assertEqual([line.split()[0] for line in lines], [lines[1]] * 3)
+        self.assertEqual(lines, [lines[0]] * 2)
 
     def test_webgpu_runs_the_file_without_resizing_on_its_own(self):
+        # Without a GPU, install Mesa's lavapipe, point VK_ICD_FILENAMES to its lvp_icd.x86_64.json,
+        # and set ORT_WEBGPU_EP_ALLOW_SOFTWARE_ADAPTER=1.
         if not has_webgpu():
-            self.skipTest("there is no WebGPU provider; CONTRIBUTING.md says how to get one")
+            self.skipTest("onnxruntime-ep-webgpu is not installed, or finds no device")
         on_gpu = comd.load("gpu.onnx", providers=[WEBGPU], cpu_fallback=False)
         expected = comd.load("gpu.onnx").predict(self.files)
         self.assertEqual(list(on_gpu.predict(self.files)), list(expected))

@@ -47,10 +47,6 @@ class OptionTests(unittest.TestCase):
         with self.assertRaisesRegex(comd.ComdError, "`group_by`: only for a run with `prompt`"):
             comd.run(teacher=".", images=".", group_by="none")
 
-    def test_a_removed_keyword_names_its_replacement(self):
-        with self.assertRaisesRegex(TypeError, "was removed: a classifier's encoder is frozen"):
-            comd.run(finetune_encoder=True)
-
     def test_python_values_are_written_as_the_program_reads_them(self):
         for name, value, expected in [
             ("teacher_price", (2, 0.5), ["--teacher-price=2,0.5"]),
@@ -64,6 +60,12 @@ class OptionTests(unittest.TestCase):
                 {"run": "a", "pretrain.betas": [0, 0.9]},
                 ["--set=run=a", "--set=pretrain.betas=[0, 0.9]"],
             ),
+            (
+                "set",
+                {"budget": None, "run": "null", "finetune.lora": True},
+                ["--set=budget=null", '--set=run="null"', "--set=finetune.lora=true"],
+            ),
+            ("describe", {"a": "x", "b": None}, ["--describe=a=x"]),
             ("seed", 0, ["--seed=0"]),
             (
                 "teacher_extra_body",

@@ -13,6 +13,5 @@ struct Bench: AsyncParsableCommand {
       BenchTrain.self, BenchPrefill.self, BenchDecode.self, BenchVision.self, BenchEncoder.self,
       BenchAnswer.self, BenchImage.self,
       BenchJudge.self, BenchAllReduce.self, BenchDispatch.self, BenchDecisions.self,
-      BenchRestart.self,
     ])
 }

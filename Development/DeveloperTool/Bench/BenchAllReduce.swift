@@ -1,12 +1,12 @@
 import ArgumentParser
 import Comd
+import ComdBasics
+import ComdKernels
+import ComdWire
+import ComdWorkerRuntime
 import CommandLineTool
 import Foundation
-import ComdKernels
 import Measurements
-import ComdModelTypes
-import ComdTransport
-import ComdWorkerRuntime
 
 struct BenchAllReduce: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

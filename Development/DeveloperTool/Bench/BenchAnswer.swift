@@ -1,15 +1,15 @@
 import ArgumentParser
-import ComdBlobStore
-import ComdChatTemplates
 import Comd
-import CommandLineTool
-import ComdDomain
+import ComdBackends
+import ComdBlobStore
+import ComdChat
 import ComdFormats
-import Foundation
 import ComdKernels
-import ModelTools
-import ComdPromptEncoding
+import ComdMessages
 import ComdTransformer
+import CommandLineTool
+import Foundation
+import ModelTools
 
 struct BenchAnswer: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Comd
+import ComdSharedSteps
 import CommandLineTool
 import Foundation
 import Simulation

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
-import CommandLineTool
 import ComdCoordinatorRuntime
+import ComdWire
+import CommandLineTool
 import Foundation
 import Measurements
-import ComdTransport
 
 struct BenchDispatch: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

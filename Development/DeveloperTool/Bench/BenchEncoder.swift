@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
-import CommandLineTool
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ComdModelTypes
 import ComdTransformer
+import CommandLineTool
+import Foundation
 
 struct BenchEncoder: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,12 +1,12 @@
-import ComdChatTemplates
-import CommandLineTool
 import ArgumentParser
-import ComdDistillation
-import ComdDomain
+import ComdChat
 import ComdFormats
 import ComdKernels
-import ModelTools
+import ComdMessages
+import ComdOpenEndedRules
 import ComdTransformer
+import CommandLineTool
+import ModelTools
 
 struct BenchJudge: ParsableCommand {
   static let configuration = CommandConfiguration(

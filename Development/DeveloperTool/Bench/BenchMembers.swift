@@ -1,9 +1,8 @@
 import Comd
-import CommandLineTool
-import ComdExecutors
-import Foundation
-import ComdLocks
+import ComdPlatform
 import ComdSettings
+import CommandLineTool
+import Foundation
 
 /// The worker processes of a measurement: this program, started once for each member.
 final class BenchMembers: Sendable {

@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
-import CommandLineTool
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ModelTools
-import ComdModelTypes
 import ComdTransformer
+import CommandLineTool
+import ModelTools
 
 struct BenchTrain: ParsableCommand {
   static let configuration = CommandConfiguration(

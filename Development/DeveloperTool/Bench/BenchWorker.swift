@@ -1,9 +1,8 @@
 import Comd
+import ComdMessages
+import ComdWire
 import CommandLineTool
-import ComdDomain
 import Foundation
-import ComdTransport
-import ComdWireFormat
 
 /// A no-op worker that answers every job until the coordinator exits.
 actor BenchWorker {

@@ -1,9 +1,10 @@
 import ArgumentParser
 import Comd
+import ComdBasics
+import ComdKernels
+import ComdSharedSteps
 import CommandLineTool
 import Foundation
-import ComdKernels
-import ComdModelTypes
 
 struct BenchOptions: ParsableArguments {
   @OptionGroup var computing: ComputeOptions

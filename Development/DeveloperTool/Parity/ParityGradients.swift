@@ -1,15 +1,14 @@
 import ArgumentParser
-import ComdChatTemplates
 import Comd
-import CommandLineTool
-import ComdDatasets
-import ComdDistillation
-import ComdDomain
-import Foundation
+import ComdChat
+import ComdData
 import ComdKernels
+import ComdMessages
+import ComdTransformer
+import CommandLineTool
+import Foundation
 import Measurements
 import ModelTools
-import ComdTransformer
 
 struct ParityGradients: ParsableCommand {
   enum Trained: String, CaseIterable, ExpressibleByArgument {

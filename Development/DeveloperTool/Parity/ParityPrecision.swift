@@ -1,13 +1,13 @@
 import ArgumentParser
 import Comd
-import CommandLineTool
-import ComdExecutors
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import Measurements
-import ComdModelTypes
+import ComdPlatform
 import ComdTransformer
+import CommandLineTool
+import Foundation
+import Measurements
 
 struct ParityPrecision: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,5 +1,4 @@
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 /// The traffic per step, and the shards that move when a member is lost or joins. Each value is the
 /// maximum over all members.

@@ -1,9 +1,10 @@
 import ArgumentParser
 import Comd
-import CommandLineTool
-import ComdExchangePlan
-import ComdModelTypes
+import ComdBasics
+import ComdMessages
+import ComdSharedSteps
 import ComdTransformer
+import CommandLineTool
 
 struct PlanTraining: ParsableCommand {
   static let configuration = CommandConfiguration(

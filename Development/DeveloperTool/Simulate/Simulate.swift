@@ -1,8 +1,9 @@
 import ArgumentParser
 import Comd
+import ComdMessages
+import ComdPlatform
+import ComdSharedSteps
 import CommandLineTool
-import ComdDomain
-import ComdExecutors
 import Foundation
 import Simulation
 

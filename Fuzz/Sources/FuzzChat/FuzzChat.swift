@@ -1,10 +1,9 @@
-import ComdChatTemplates
-@testable import ComdHTTPClient
-import ComdDomain
+import ComdChat
+import ComdMessages
 import Foundation
 
-@testable import ComdChatServer
-@testable import ComdEndpoints
+@testable import ComdClients
+@testable import ComdServer
 
 /// Any input parses as an OpenAI-compatible chat request or yields a `ChatProblem`. The same bytes
 /// are also parsed as a server's reply to each kind of request.

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOEmbedded
 
-@testable import ComdHTTP
+@testable import ComdServer
 
 /// Any input parses as requests or yields an error, regardless of how it is split into chunks. The
 /// buffered data never exceeds the limits.

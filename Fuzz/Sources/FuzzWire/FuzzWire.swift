@@ -1,4 +1,4 @@
-import ComdWireFormat
+import ComdWire
 
 /// Any input is a message or yields an error, for every decoder that reads from the network or the
 /// disk. An accepted message also decodes from its own encoding.

@@ -1,10 +1,12 @@
-import ComdDatasets
-import ComdExecutors
+import ComdBlobStore
+import ComdData
 import ComdFormats
-import Foundation
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 import ComdSettings
-import ComdTasks
+import ComdSharedRules
+import ComdTask
+import Foundation
 
 /// A few images of a folder, which are looked at before any model is asked about them.
 ///
@@ -16,23 +18,32 @@ struct FolderSample: Sendable {
   /// A JPEG is decoded with at least this many pixels on each side, so that small print shows.
   private static let decodedSide = 512
   private static let fileBytesMax = 512 << 20
+  /// Of a longer file of instructions, only this many records are sampled.
+  private static let recordsMax = 100_000
 
   let folder: String
+  /// As `ImageFolder` takes them; likewise `roots`.
   let names: [String]
+  var roots: [String] = []
 
   /// Applies `measure` to the bytes and the name of each readable file, on all cores.
   private func measuring<Value: Sendable>(
     _ measure: @Sendable ([UInt8], String) throws -> Value
   ) -> [(name: String, value: Value)] {
-    let values = concurrentMap(names, chunk: 1) { name -> Value? in
-      let file = URL(filePath: folder + "/" + name)
-      guard
-        let size = try? file.resolvingSymlinksInPath().resourceValues(forKeys: [.fileSizeKey])
-          .fileSize, size <= Self.fileBytesMax
-      else { return nil }
-      return try? measure([UInt8](Data(contentsOf: file)), name)
+    let images = ImageFolder(folder, roots: roots)
+    let values = concurrentMap(names, chunk: 1) { name -> (name: String, value: Value)? in
+      let shown = DataURL.matches(name) ? "an image within a record" : name
+      guard let bytes = try? Self.content(of: name, in: images) else { return nil }
+      return try? (shown, measure(bytes, shown))
     }
-    return zip(names, values).compactMap { name, value in value.map { (name, $0) } }
+    return values.compactMap { $0 }
+  }
+
+  private static func content(of name: String, in images: ImageFolder) throws -> [UInt8]? {
+    if let bytes = try inlineImage(name) { return bytes }
+    let file = try images.file(name)
+    guard let size = fileSize(file), size <= fileBytesMax else { return nil }
+    return try readFile(file, offset: 0, length: Int(size))
   }
 
   func profiles() -> [(name: String, value: PixelProfile)] {
@@ -55,7 +66,7 @@ struct FolderSample: Sendable {
   }
 
   /// Nil unless more than half of the readable images are blank.
-  func blankMajority(_ mapping: PixelMapping) -> (count: Int, description: String)? {
+  private func blankMajority(_ mapping: PixelMapping) -> (count: Int, description: String)? {
     let fills = measuring { bytes, name in
       ImageFill(
         try Image.decode(bytes, name: name, mapping: mapping, downTo: Self.decodedSide).image)
@@ -77,13 +88,20 @@ extension FolderSample {
     self.init(folder: folder, names: names ?? [])
   }
 
-  /// The first images that are listed, for a folder that would otherwise not be listed at all.
-  init(firstOf folder: String) {
-    var names: [String] = []
-    _ = try? ImageListing(folder: folder) { name in
-      names.append(name.text)
-      return names.count < Self.size
+  /// A random sample of the images that a file of instructions names. The folder may have many
+  /// others, such as depth maps, and the file may name images elsewhere.
+  init(namedIn file: String, folder: String, _ reading: ReadingSettings) {
+    var lowest: [(rank: Digest, name: String)] = []
+    for result in InstructionFile(file, encoding: reading.encoding).prefix(Self.recordsMax) {
+      if case .failure(let problem) = result, !problem.isRecordProblem { break }
+      for name in (try? result.get())?.images ?? [] {
+        let rank = Digest(hashing: name.utf8)
+        let place = lowest.firstIndex { $0.rank >= rank } ?? lowest.count
+        if place == Self.size || lowest.dropFirst(place).first?.rank == rank { continue }
+        lowest.insert((rank, name), at: place)
+        if lowest.count > Self.size { lowest.removeLast() }
+      }
     }
-    self.init(folder: folder, names: names)
+    self.init(folder: folder, names: lowest.map(\.name), roots: reading.imageRoots)
   }
 }

@@ -1,8 +1,8 @@
 import ComdFormats
-import ComdRecipes
-import ComdTasks
+import ComdSharedRules
+import ComdSharedSteps
 
-/// Counts the images that a task's pixel mapping does not suit.
+/// Counts the images that a pixel mapping does not suit.
 struct MappingLosses {
   let mapping: PixelMapping
   private var checked = 0
@@ -45,7 +45,7 @@ struct MappingLosses {
     }
   }
 
-  /// What follows a warning about a task's images.
+  /// What follows a warning about a run's images.
   static let remedy =
     ". To read such images in another way, start a new run or a new `comd predict` with "
     + "--pixel-range or --alpha"

@@ -1,12 +1,17 @@
 import ComdFormats
+import ComdSharedRules
+import ComdTaskRules
 import Foundation
-import ComdTasks
 
 extension PredictionPlan.Request {
   /// How the images are read: as in the earlier calls for the same output, or else as in the
   /// student's run, or else as a sample of the folder suggests. Options override each of these.
-  func pixelMapping(for card: TaskCard?) -> PixelMapping {
-    let known = files.flatMap { PixelMapping(ofPredictions: $0.out) } ?? card?.pixelMapping
+  ///
+  /// - Parameter path: of a local model. A student without a task has no card.
+  func pixelMapping(for card: TaskCard?, ofModelAt path: String?) -> PixelMapping {
+    let known =
+      files.flatMap { PixelMapping(ofPredictions: $0.out) } ?? card?.pixelMapping
+      ?? path.flatMap(PixelMapping.init(ofStudentAt:))
     if let known { return imageOptions.applied(to: known) }
     let profiles = files.map {
       FolderSample(of: $0.images.root, members: $0.images.members).profiles().map(\.value)
@@ -23,6 +28,14 @@ extension PixelMapping {
   /// files of earlier versions can be continued.
   var predictionSettings: [String: String] {
     self == .standard ? [:] : [Self.rangeKey: range.description, Self.alphaKey: alpha.rawValue]
+  }
+
+  /// The mapping that a model has been trained with; nil if that is the standard one.
+  init?(ofStudentAt path: String) {
+    let ofCard = try? TaskCard.read(inModel: path)?.card.pixelMapping
+    guard let own = ofCard ?? (try? ImageProcessor.find(in: path))?.pixelMapping, own != .standard
+    else { return nil }
+    self = own
   }
 
   /// The mapping of the predictions in a file; nil if it has none yet.

@@ -1,17 +1,19 @@
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
 import ComdFormats
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTransformer
 
 // How a run reads its images. The mapping becomes a part of each model: of a local one's image
 // processor, and of an endpoint's settings. Workers therefore get it with the model, and it is in
 // the address of every stored answer and feature vector.
 
 extension RunSettings {
-  /// Chooses the task's pixel mapping, or keeps it if the run has started, and checks that the
+  /// Chooses the run's pixel mapping, or keeps it if the run has started, and checks that the
   /// images show something.
   ///
   /// - Parameter earlier: the run of `--results-from`.
@@ -19,26 +21,21 @@ extension RunSettings {
   mutating func inspectImages(in store: RunStore, after earlier: String?, _ reporter: Reporter)
     throws
   {
-    let isNew = try !store.hasStarted()
-    guard let task else {
-      if isNew { warnOfUnsuitableImages(reporter) }
-      return
-    }
-    let sample = isNew ? FolderSample(of: data.images) : nil
+    let sample = try store.hasStarted() ? nil : imageSample
     let mapping: PixelMapping
     if let sample {
-      mapping = try choosePixelMapping(for: task, on: sample, after: earlier, reporter)
+      mapping = try choosePixelMapping(on: sample, after: earlier, reporter)
       try store.setPixelMapping(mapping)
     } else {
       mapping = try store.pixelMapping()
-      guard task.imageOptions.applied(to: mapping) == mapping else {
+      guard reading.imageOptions.applied(to: mapping) == mapping else {
         throw ComdError.invalidInput(
           "\(store.folder) was started with pixel_range \(mapping.range) and alpha "
             + "\(mapping.alpha.rawValue); to change them, start a run in another --dir")
       }
     }
     reporter.announce(mapping)
-    if !task.imageOptions.allowsBlankImages, method.maxTeacherRequests != 0 {
+    if !reading.imageOptions.allowsBlankImages, method.maxTeacherRequests != 0 {
       try sample?.requireContent(mapping, reporter)
     }
     guard mapping == .standard || engine == nil else {
@@ -51,43 +48,41 @@ extension RunSettings {
         "the PyTorch engine cannot read images in this way; convert them to 8-bit RGB, or pass "
           + "--pixel-range \(PixelRange.full) --alpha blend")
     }
-    self.task?.pixelMapping = mapping
+    task?.pixelMapping = mapping
   }
 
-  /// Gives the models the task's pixel mapping. A classifier gets it when it is assembled.
+  /// Gives the models the run's pixel mapping. A classifier gets it when it is assembled. If the
+  /// run has started without one, each model keeps its own.
   ///
   /// - Precondition: the models' paths are local.
-  mutating func applyPixelMapping() throws {
-    guard let mapping = task?.pixelMapping, engine == nil else { return }
-    endpoints[.teacher]?.pixelMapping = mapping
-    try updateLocalModels { model, _ in model.path = try mappedModel(model.path, mapping) }
+  mutating func applyPixelMapping(of store: RunStore?) throws {
+    guard let mapping = try store?.chosenPixelMapping(), engine == nil else { return }
+    for role in endpoints.keys { endpoints[role]?.pixelMapping = mapping }
+    try updateLocalModels { model, _ in
+      // A judge may read only text.
+      if mapping != .standard, (try? ModelFiles(model.path))?.seesImages == false { return }
+      model.path = try mappedModel(model.path, mapping)
+    }
+  }
+
+  private var imageSample: FolderSample {
+    guard task == nil, instructionsToGenerate == nil else { return FolderSample(of: data.images) }
+    return FolderSample(namedIn: data.instructions, folder: data.images, reading)
   }
 
   /// Imported answers, and a student that is trained further, need their own mapping.
   private func choosePixelMapping(
-    for task: TaskSettings, on sample: FolderSample, after earlier: String?, _ reporter: Reporter
+    on sample: FolderSample, after earlier: String?, _ reporter: Reporter
   ) throws -> PixelMapping {
-    let ofEarlierRun = try earlier.map { try RunStore(reusing: $0).pixelMapping() }
-    let ofStudent = try? TaskCard.read(inModel: models.student.path)?.card.pixelMapping
+    let ofEarlierRun = try earlier.map { try RunStore(reading: $0).pixelMapping() }
+    let ofStudent = PixelMapping(ofStudentAt: models.student.path)
     let inherited = [ofEarlierRun, ofStudent].compactMap(\.self).first { $0 != .standard }
     let profiles = sample.profiles()
-    let mapping = task.imageOptions.applied(
+    let mapping = reading.imageOptions.applied(
       to: inherited ?? PixelMapping(fitting: profiles.map(\.value)))
     var losses = MappingLosses(mapping)
     for (name, profile) in profiles { losses.add(profile, of: name) }
     if let summary = losses.summary { reporter.warning(summary + MappingLosses.remedy) }
     return mapping
-  }
-
-  /// A run without a task has images from many sources, which no single mapping would suit.
-  private func warnOfUnsuitableImages(_ reporter: Reporter) {
-    let sample = FolderSample(firstOf: data.images)
-    var losses = MappingLosses(.standard)
-    for (name, profile) in sample.profiles() { losses.add(profile, of: name) }
-    if let summary = losses.summary {
-      reporter.warning(summary + ". For a run without --prompt, convert such images to 8-bit RGB")
-    } else if let blank = sample.blankMajority(.standard) {
-      reporter.warning(blank.description)
-    }
   }
 }

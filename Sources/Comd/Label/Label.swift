@@ -1,6 +1,7 @@
-public import ComdExecutors
+import ComdLabeling
+public import ComdPlatform
 import ComdSettings
-public import ComdTasks
+public import ComdTaskRules
 
 /// Answers a task for every image of a folder, at a certified agreement with the teacher and with
 /// few requests to it. This is `comd label`, with the workers in this process.

@@ -1,5 +1,6 @@
-import ComdJSON
-import ComdTasks
+import ComdBasics
+import ComdLabeling
+import ComdTaskRules
 
 /// Turns a finished `FolderCertification` into the lines of the output, and counts them.
 struct LabelOutput {

@@ -1,6 +1,8 @@
+public import ComdLabeling
+import ComdPlatform
+import ComdSharedSteps
+import ComdTaskRules
 import Foundation
-import ComdLocations
-public import ComdTasks
 
 /// What labeling has written, what is guaranteed about it, and what it has cost.
 public struct LabelSummary: Codable, Sendable {

@@ -1,11 +1,14 @@
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDomain
-import Foundation
-import ComdLocks
-import ComdRecipes
+import ComdLabeling
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 
 /// The user's side of one call of `LabelingRecipe`: it predicts their folder, and writes their
 /// output.
@@ -73,7 +76,7 @@ final class LabeledFolder: Sendable {
     plan.deletedImages = .removeLines
     // Images that were added since the last call get their own certificate, so they are checked by
     // themselves.
-    plan.refusesBlankImages = run.settings.task?.imageOptions.allowsBlankImages != true
+    plan.refusesBlankImages = !run.settings.reading.imageOptions.allowsBlankImages
     let images = ImageInputs(folder: run.settings.data.images)
     let file = run.folder + "/label/student.jsonl"
     // A recipe has only one thread, which the tasks that read the images would inherit.
@@ -95,7 +98,7 @@ final class LabeledFolder: Sendable {
     var summary = counted
     // The ledger counts no requests to a local model.
     if let usage = try store.ledger.totals()[.teacher]?.usage {
-      let costPerAnswer = try Budget(run.settings, store: store).outlook().cost
+      let costPerAnswer = try Budget(run.settings.services, store: store).outlook().cost
       summary.requests = usage.requests
       summary.cost = run.settings.endpoints[.teacher]?.price?.cost(of: usage)
       summary.costOfAll = costPerAnswer.map { $0 * Double(counted.images) }

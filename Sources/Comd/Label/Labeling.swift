@@ -1,9 +1,8 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdLocations
-import ComdRecipes
+package import ComdLabeling
+import ComdMessages
+import ComdPlatform
 import ComdSettings
-package import ComdTasks
 import Foundation
 
 /// A run of `LabelingRecipe`. Both `comd label` and the library's `label` start it here.

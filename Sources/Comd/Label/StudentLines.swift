@@ -1,6 +1,7 @@
+import ComdBasics
+import ComdLabeling
+import ComdTaskRules
 import Foundation
-import ComdJSON
-import ComdTasks
 
 /// A file of predictions whose lines are read when they are needed: in memory, each takes 8 bytes.
 struct StudentLines: Sendable {

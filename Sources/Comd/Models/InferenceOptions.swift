@@ -1,13 +1,13 @@
+import ComdBackends
+public import ComdBasics
 import ComdBlobStore
-package import ComdChatTemplates
-package import ComdDomain
-public import ComdExecutors
+package import ComdChat
 package import ComdFormats
-import Foundation
 package import ComdKernels
-public import ComdModelTypes
-import ComdPromptEncoding
+package import ComdMessages
+public import ComdPlatform
 import ComdTransformer
+import Foundation
 
 /// How a model runs in this process.
 public struct InferenceOptions: Hashable, Sendable {

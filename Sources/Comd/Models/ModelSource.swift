@@ -1,13 +1,14 @@
 import ComdBlobStore
-package import ComdDomain
-package import ComdFormats
-import Foundation
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdHub
-import ComdRecipes
+package import ComdFormats
+package import ComdMessages
 import ComdSettings
-import ComdTasks
+import ComdSharedSteps
+import ComdStore
+import ComdTaskRules
 package import ComdTransformer
+import Foundation
 
 /// Where the files of a model are: in one folder or GGUF file, or in the folders of a PEFT adapter
 /// and its base model. Users name a folder, a file or a Hugging Face Hub ID.
@@ -84,7 +85,8 @@ package struct ModelSource {
   /// what `transformers` calls a model with an embedded adapter, and what workers receive.
   func path() throws -> String {
     guard let adapter else { return base }
-    let ownFiles = [TaskCard.fileName, TrainedImages.fileName].map { adapter.folder + "/" + $0 }
+    let ownFiles = [TaskCard.fileName, TrainedImages.inlineFileName, TrainedImages.idFileName]
+      .map { adapter.folder + "/" + $0 }
     let paths =
       try adaptedFiles(adapter.config, in: adapter.folder) + ownFiles.filter { fileSize($0) != nil }
     return try linkedFolder(of: paths, named: adapter.name, in: "adapters")
@@ -180,6 +182,32 @@ func mappedModel(_ path: String, _ mapping: PixelMapping) throws -> String {
   processor.pixelMapping = mapping
   let section = "pixels-\(mapping.range)-\(mapping.alpha.rawValue)"
   return try linkedModel(path, with: processor, in: section)
+}
+
+/// The student that a run has started from, with the resolution and the pixel mapping that the run
+/// has given it.
+///
+/// - Parameters:
+///   - path: the same model as the user has it.
+///   - digest: that of its manifest in the run.
+package func initialStudent(_ path: String, as digest: Digest, inRun folder: String) throws
+  -> String
+{
+  let run = RunExamples(runFolder: folder)
+  let name = "preprocessor_config.json"
+  let manifest = try ModelManifest(parsing: run.store.blobs.read(digest))
+  guard let used = manifest.files.first(where: { $0.path == name })?.sha256,
+    used != (try? Digest(ofFile: path + "/" + name))
+  else { return path }
+  guard let file = try run.file(of: used), used == (try? Digest(ofFile: file)),
+    let processor = try ImageProcessor.find(
+      in: URL(filePath: file).deletingLastPathComponent().path)
+  else {
+    throw ComdError.failed(
+      "\(folder) reads images in another way than \(path), and its \(name) is no longer in the "
+        + "cache. Resume the run once, which writes that file again")
+  }
+  return try linkedModel(path, with: processor, in: "processor-" + used.hex.prefix(16))
 }
 
 private func linkedModel(

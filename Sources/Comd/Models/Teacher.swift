@@ -1,13 +1,11 @@
-import ComdEndpoints
-import ComdExecutors
+import ComdBasics
+public import ComdClients
 import ComdFormats
-import Foundation
-import ComdModelTypes
-import ComdHTTPClient
-import ComdLocations
+import ComdPlatform
 public import ComdSettings
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 
 /// A teacher, as a user names it: a local model, or one at an OpenAI-compatible endpoint.
 public struct Teacher: Hashable, Sendable {
@@ -174,7 +172,8 @@ extension LedgerBackend {
     _ client: ChatClient, _ reporter: Reporter, _ work: @escaping @Sendable () async throws -> Value
   ) async throws -> Value {
     switch try await counting({ await client.check(within: .seconds(60)) }) {
-    case .denied(let reason), .away(let reason): throw ComdError.failed(reason)
+    case .denied(let reason), .unpaid(let reason), .away(let reason):
+      throw ComdError.failed(reason)
     case .answer, .refused, .unusable, .incomplete, .busy, .trouble: break
     }
     return try await race(work) {

@@ -1,12 +1,12 @@
+package import ComdBackends
+import ComdBasics
 import ComdBlobStore
-package import ComdDomain
 import ComdFormats
-import ComdInference
-import ComdJSON
 import ComdKernels
-import ComdRecipes
+package import ComdMessages
+import ComdPlatform
 import ComdSettings
-package import ComdTorch
+import ComdSharedSteps
 import ComdTransformer
 import Foundation
 
@@ -105,5 +105,9 @@ func copyProcessorSettings(from source: String, to folder: String) throws {
 
 /// Nil if there is no such file.
 private func json(at path: String) throws -> JSONValue? {
-  try FileManager.default.contents(atPath: path).map { try JSONParser.parse(Array($0), .strict) }
+  guard let size = fileSize(path) else { return nil }
+  guard size <= 16 << 20 else {
+    throw ComdError.invalidInput("\(path) exceeds the limit of 16 MiB: is it the right file?")
+  }
+  return try JSONParser.parse(readFile(path, offset: 0, length: Int(size)), .strict)
 }

@@ -1,5 +1,5 @@
-import ComdJSON
-import ComdRecipes
+import ComdBasics
+import ComdTask
 
 /// The final answer about one image, as an output has it.
 struct AnswerLine {

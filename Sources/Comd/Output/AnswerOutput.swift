@@ -1,9 +1,8 @@
 import ComdBlobStore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdTask
 import Foundation
-import ComdLocations
-import ComdRecipes
 
 /// The file or the class folders that `--out` names.
 ///

@@ -1,11 +1,11 @@
+import ComdBasics
 import ComdBlobStore
-import ComdDomain
-import ComdExecutors
+import ComdLabeling
+import ComdMessages
+import ComdPlatform
+import ComdTask
+import ComdTaskRules
 import Foundation
-import ComdJSON
-import ComdLocations
-import ComdRecipes
-import ComdTasks
 
 /// An output in which the image `NAME` with the answer `CLASS` is the link or copy `CLASS/NAME`.
 /// torchvision's `ImageFolder` and `--labels` read this layout.

@@ -1,4 +1,6 @@
-import ComdTasks
+import ComdSharedRules
+import ComdSharedSteps
+import ComdTaskRules
 
 /// Notices without a teacher that a student's images are unlike those of its run: it is less
 /// confident, or they look different. Each of the two is said once.

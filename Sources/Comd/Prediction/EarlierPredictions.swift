@@ -1,9 +1,8 @@
+import ComdBasics
 import ComdBlobStore
-import ComdDomain
-import Foundation
-import ComdJSON
-import ComdModelTypes
+import ComdMessages
 import ComdStore
+import Foundation
 
 /// Compares the lines that a file of predictions already has with the folder as it is now.
 ///

@@ -1,16 +1,14 @@
+import ComdBackends
 import ComdBlobStore
-import ComdChatTemplates
-package import ComdDatasets
-import ComdDomain
+import ComdChat
+package import ComdData
 import ComdFormats
-import Foundation
-import ComdInference
 import ComdKernels
-import ComdPromptEncoding
+import ComdMessages
 import ComdStore
-import ComdTorch
 import ComdTransformer
 import ComdWorkerRuntime
+import Foundation
 
 /// A model's answer to a question: the generated reply and the most likely choice.
 package struct EvaluationAnswer: Codable, Sendable {
@@ -39,11 +37,23 @@ package struct EvaluatedModel: Sendable {
   /// - Parameters:
   ///   - template: the name of a built-in chat template; nil for the model's own.
   ///   - features: a folder that caches the vision tower's outputs.
+  ///   - others: the models that it is compared with. If only they have a pixel mapping, it gets
+  ///     the first one's, as a teacher does in a run.
   package init(
-    _ model: String, template: String?, features: String?, _ options: InferenceOptions,
-    _ reporter: Reporter
+    _ model: String, beside others: [String], template: String?, features: String?,
+    _ options: InferenceOptions, _ reporter: Reporter
   ) throws {
-    let path = try ModelSource.path(of: model, on: options.device, reporter)
+    var path = try ModelSource.path(of: model, on: options.device, reporter)
+    if PixelMapping(ofStudentAt: path) == nil,
+      let mapping = others.lazy.compactMap(PixelMapping.init(ofStudentAt:)).first
+    {
+      if options.device.usesTorch || (try? ImageProcessor.find(in: path)) == nil {
+        reporter.warning("\(model) cannot apply the other model's pixel mapping")
+      } else {
+        reporter.info("\(model) reads the images with the other model's pixel mapping")
+        path = try mappedModel(path, mapping)
+      }
+    }
     // 8-bit precisions change a few replies in a hundred, compared with transformers.
     precision = options.precision(of: path, allows8Bit: false, reporter)
     self.reporter = reporter
@@ -80,7 +90,7 @@ package struct EvaluatedModel: Sendable {
   /// - Returns: one answer for each item, in the same order.
   /// - Throws: `BlobError.taken` if the file has other content.
   package func answer(
-    _ set: ComdDatasets.EvaluationSet, as name: String, system: String, maxTokens: Int,
+    _ set: ComdData.EvaluationSet, as name: String, system: String, maxTokens: Int,
     to file: String
   ) async throws -> [EvaluationAnswer] {
     try requireRegularOrAbsent("--answers", file)

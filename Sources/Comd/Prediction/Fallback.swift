@@ -1,13 +1,13 @@
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import ComdEndpoints
-import ComdExecutors
-import Foundation
 import ComdKernels
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-public import ComdTasks
+public import ComdTaskRules
+import Foundation
 
 /// A teacher that answers where a student is unsure.
 public struct Fallback: Hashable, Sendable {
@@ -278,7 +278,7 @@ actor FallbackTeacher {
     if stored.earlierImages == 0, stored.images < 300 {
       reporter.info(
         "\(stored.images) images are too few to verify the agreement. To continue the spot checks "
-          + "on other images, pass --teacher-answers \(kept.path)")
+          + "on other images, pass --teacher-answers \(shellWord(kept.path))")
     }
     if unchecked > 0 {
       reporter.warning(

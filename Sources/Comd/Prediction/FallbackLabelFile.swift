@@ -1,9 +1,9 @@
+import ComdBasics
 import ComdBlobStore
-import ComdDomain
-import ComdExecutors
 import ComdFormats
+import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdJSON
 
 /// A file of labels to which the answers of a fallback are appended. Labels may name only images
 /// below their own folder, so any other image is copied there.

@@ -1,10 +1,10 @@
+import ComdBasics
 import ComdBlobStore
-import ComdDatasets
-import ComdDomain
-import Foundation
-import ComdJSON
+import ComdData
+import ComdMessages
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 
 /// The files of a folder that got no line in a file of predictions.
 public struct SkippedFiles: Codable, Equatable, Sendable {

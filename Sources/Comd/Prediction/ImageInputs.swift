@@ -1,6 +1,6 @@
-import ComdDatasets
+import ComdData
+import ComdPlatform
 import Foundation
-import ComdLocations
 
 /// The folders and the files of images that a command is given.
 ///

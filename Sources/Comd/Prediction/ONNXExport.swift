@@ -1,17 +1,17 @@
-import ComdDomain
+import ComdBasics
 import ComdFormats
-import Foundation
-import ComdJSON
 import ComdKernels
-import ComdRecipes
-import ComdSchemas
-import ComdTasks
+import ComdMessages
+import ComdSharedSteps
+import ComdTaskRules
 import ComdTransformer
-import ComdWireFormat
+import ComdWire
+import Foundation
 
 /// Writes a classifier as an ONNX file in f32, with its preprocessing.
 ///
-/// The file's metadata has everything else that `comd.load` needs in Python; docs/onnx.md lists it.
+/// The file's metadata has everything else that `comd.load` needs in Python; docs/predict.md lists
+/// it.
 ///
 /// - Parameter resizes: whether the graph takes images of any size.
 /// - Returns: the metadata.

@@ -1,8 +1,9 @@
-import ComdDomain
-import ComdExecutors
+import ComdBasics
+import ComdData
+import ComdMessages
+import ComdPlatform
+import ComdTask
 import Foundation
-import ComdJSON
-import ComdRecipes
 
 /// The output of `comd predict`, which is appended to, so that an interrupted command can resume.
 ///
@@ -158,18 +159,25 @@ struct PredictionFile: Sendable {
   ) throws {
     let reader = try FileHandle(forReadingFrom: URL(filePath: path))
     defer { try? reader.close() }
-    var rest = ArraySlice<UInt8>()
+    var rest: [UInt8] = []
     var number = 0
     while let chunk = try reader.read(upToCount: 1 << 16), !chunk.isEmpty {
-      let lines = (Array(rest) + chunk).split(
+      let pieces = [UInt8](chunk).split(
         separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-      rest = lines.last ?? []
-      for line in lines.dropLast() {
+      for (place, piece) in pieces.enumerated() {
+        rest += piece
+        guard rest.count <= RecordLimit.bytes.most else {
+          throw ComdError.invalidInput(
+            "\(path), line \(number + 1): exceeds the limit of \(RecordLimit.bytes.most) bytes, "
+              + "so this is not a file of predictions; write to another file")
+        }
+        guard place < pieces.count - 1 else { break }
         number += 1
-        try visit(number, line, true)
+        try visit(number, rest[...], true)
+        rest.removeAll(keepingCapacity: true)
       }
     }
-    if !rest.isEmpty { try visit(number + 1, rest, false) }
+    if !rest.isEmpty { try visit(number + 1, rest[...], false) }
   }
 
   func append(_ prediction: JSONValue) throws { try file.appendLine(prediction, to: path) }

@@ -1,6 +1,6 @@
+import ComdPlatform
+import ComdTaskRules
 import Foundation
-import ComdLocations
-import ComdTasks
 
 /// Where `comd predict` writes.
 ///

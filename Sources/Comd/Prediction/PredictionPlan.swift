@@ -1,19 +1,19 @@
-import ComdChatTemplates
+import ComdBackends
+import ComdBasics
+import ComdChat
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDistillation
-package import ComdDomain
-import ComdExecutors
 import ComdFormats
-import Foundation
-import ComdInference
 import ComdKernels
-import ComdPromptEncoding
-import ComdRecipes
-import ComdSchemas
+package import ComdMessages
+import ComdPlatform
 import ComdSettings
+package import ComdSharedRules
 import ComdStore
-package import ComdTasks
+import ComdTask
+package import ComdTaskRules
 import ComdTransformer
+import Foundation
 
 /// Which model is asked what. Making a plan checks the options and loads no weights, but for those
 /// of a fallback.
@@ -76,7 +76,7 @@ package struct PredictionPlan: Sendable {
     let device = options.device
     let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, on: device, reporter)
     let (task, storedCard) = try request.task(for: path, reporter)
-    let mapping = request.pixelMapping(for: storedCard)
+    let mapping = request.pixelMapping(for: storedCard, ofModelAt: path)
     reporter.announce(mapping)
     var card = storedCard
     card?.pixelMapping = mapping
@@ -95,7 +95,7 @@ package struct PredictionPlan: Sendable {
         forModel: path, options.precision(of: path, validated: card?.precision, reporter),
         on: device, template: request.chatTemplate, isFineTuned: card != nil)
       if device.usesTorch, prompt.template == nil {
-        reporter.info("a classifier runs on the CPU. For a GPU, see `comd export` and docs/onnx.md")
+        reporter.info("a classifier runs on the CPU. For a GPU, see `comd export --help`")
       }
     }
     let compute = try options.compute()
@@ -188,10 +188,12 @@ package struct PredictionPlan: Sendable {
       return skipped
     case (.local, .thisProcess): return try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
+      let addresses = try RunSettings.load(file: config).coordinator
+      let keys = keysFolder(beside: config)
+      try replaceReceivedKeys(in: keys, ports: addresses, reporter)
       return try await CoordinatorService.predict(
-        withModel: files(of: path), on: device, at: RunSettings.load(file: config).coordinator,
-        keysFolder: keysFolder(beside: config), folder: scratch + "/run",
-        log: reporter.serviceLog("coordinator")
+        withModel: files(of: path), on: device, at: addresses, keysFolder: keys,
+        folder: scratch + "/run", log: reporter.serviceLog("coordinator")
       ) { [folder] in try await predict(folder, on: $0, identity: $1) }
     case (.local(let path), .localWorkers(let count)):
       let local = LocalCluster(

@@ -1,10 +1,11 @@
+package import ComdBasics
 import ComdBlobStore
-package import ComdDomain
 import ComdFormats
+package import ComdMessages
+import ComdPlatform
+import ComdSharedRules
+package import ComdTaskRules
 import Foundation
-package import ComdJSON
-import ComdLocks
-package import ComdTasks
 
 /// The answer to a task, for one image.
 public struct Prediction: Hashable, Sendable {

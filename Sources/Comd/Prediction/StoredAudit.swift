@@ -1,8 +1,9 @@
 import ComdBlobStore
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
+import Foundation
 
 /// A fallback's audit that is kept in its ledger, so that many small calls are audited like one.
 ///

@@ -1,10 +1,11 @@
+import ComdBackends
 import ComdBlobStore
-import ComdDomain
-import ComdExecutors
-import ComdInference
 import ComdKernels
+import ComdMessages
+import ComdPlatform
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import ComdTransformer
 
 /// A classifier's backend that is not asked about an image whose features are in the ledger of the
@@ -25,7 +26,7 @@ actor StoredFeatureBackend: Backend {
 
   /// Nil unless the student has stored features, and is in the folder of a run that can be read.
   init?(_ backend: any Backend, student: String, _ stored: StoredFeatures?) throws {
-    guard let stored, let run = try? RunStore(reusing: resolved(student + "/..")),
+    guard let stored, let run = try? RunStore(reading: resolved(student + "/..")),
       let heads = try LinearHeads(ModelFiles(student)), stored.count >= heads.featureCount,
       (0...stored.count - heads.featureCount).contains(stored.offset)
     else { return nil }

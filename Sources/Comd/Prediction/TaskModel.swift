@@ -1,11 +1,10 @@
 import ComdBlobStore
-import ComdChatTemplates
-import ComdDistillation
-import ComdDomain
+import ComdChat
 import ComdFormats
+import ComdMessages
+import ComdPlatform
+import ComdTaskRules
 import Foundation
-import ComdLocks
-import ComdTasks
 
 /// A model that answers a task, on any backend.
 actor TaskModel {

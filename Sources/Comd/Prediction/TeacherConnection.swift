@@ -1,15 +1,14 @@
-import ComdRecipes
 import ComdBlobStore
-import ComdChatTemplates
+import ComdChat
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import ComdEndpoints
-import ComdExecutors
 import ComdKernels
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import ComdTransformer
 
 /// A student's teacher behind a ledger, for a review or a fallback, which have no coordinator. Its

@@ -1,13 +1,13 @@
+import ComdBasics
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import ComdSchemas
-import Foundation
-import ComdRecipes
+import ComdMessages
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
+import Foundation
 
 extension ImageSample {
   /// Calls `body` with the task's teacher. The timing excludes calibration, which happens only once

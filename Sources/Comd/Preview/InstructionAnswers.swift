@@ -1,8 +1,10 @@
 import ComdCoordinatorRuntime
-import ComdDomain
 import ComdFormats
-import ComdRecipes
+import ComdMessages
+import ComdOpenEnded
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
 import Foundation
 
@@ -10,7 +12,8 @@ extension Run {
   func answers(to sample: InstructionSample) async throws -> SampleAnswers {
     if sample.hasStarted {
       throw ComdError.invalidInput(
-        "the run in \(folder) has started: see `comd report \(folder)`, or use another --dir")
+        "the run in \(folder) has started: see `comd report \(shellWord(folder))`, or use another "
+          + "--dir")
     }
     let asked = try await sample.examples(settings, reporter)
     let rows = asked.value.map(PreviewFindings.Answer.init)
@@ -24,11 +27,12 @@ extension Run {
     }
     let listedRows = listed.map(PreviewFindings.Answer.init)
     var text = text(of: rows)
-    var html = html(of: rows, asked.value)
+    let mapping = try RunStore(reading: folder).pixelMapping()
+    var html = html(of: rows, asked.value, mapping)
     if !listed.isEmpty {
       let title = "The teacher's first list of new instructions and answers"
       text += "\n\n\(title):\n" + self.text(of: listedRows)
-      html += "<h2>\(escaped(title))</h2>" + self.html(of: listedRows, listed)
+      html += "<h2>\(escaped(title))</h2>" + self.html(of: listedRows, listed, mapping)
     }
     return SampleAnswers(
       rows: rows + listedRows, timing: asked.timing, tokens: tokens, text: text,
@@ -47,12 +51,13 @@ extension Run {
     return lines.joined(separator: "\n")
   }
 
-  private func html(of rows: [PreviewFindings.Answer], _ examples: [InstructionSample.Example])
-    -> String
-  {
+  private func html(
+    of rows: [PreviewFindings.Answer], _ examples: [InstructionSample.Example],
+    _ mapping: PixelMapping
+  ) -> String {
     let cards = zip(examples, rows).map { example, row in
       let image = example.images.first.flatMap {
-        try? thumbnail($0.read(), name: $0.name, mapping: .standard)
+        try? thumbnail($0.read(), name: $0.name, mapping: mapping)
       }
       return imageCard(
         image, name: row.image,

@@ -1,12 +1,14 @@
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import ComdExecutors
-import ComdRecipes
+import ComdMessages
+import ComdOpenEnded
+import ComdPlatform
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
 import ComdWorkerRuntime
 import Foundation
 
@@ -65,10 +67,11 @@ extension Run {
     return "it cannot start an external engine; set the teacher's `endpoint`"
   }
 
-  private func ask(about sample: DryRun.Sample) async throws -> SampleAnswers {
+  private func ask(about sample: any PreviewSample) async throws -> SampleAnswers? {
     switch sample {
-    case .images(let images): try await ImageAnswers(images, settings, reporter).ask()
-    case .instructions(let instructions): try await answers(to: instructions)
+    case let images as ImageSample: try await ImageAnswers(images, settings, reporter).ask()
+    case let instructions as InstructionSample: try await answers(to: instructions)
+    default: nil
     }
   }
 

@@ -1,4 +1,4 @@
-import ComdRecipes
+import ComdSharedSteps
 import ComdWorkerRuntime
 import Foundation
 
@@ -28,7 +28,7 @@ extension PreviewFindings {
       var text =
         "\(inputs.questions) prompts for training, \(inputs.questionsWithImage) with an image"
       if inputs.repeatedQuestions > 0 {
-        text += "; \(inputs.repeatedQuestions) are duplicates"
+        text += "; \(inputs.repeatedQuestions) more are duplicates, and are left out"
       }
       if inputs.validation > 0 {
         text += "; \(inputs.validation) more form the validation set"

@@ -1,10 +1,11 @@
+import ComdClients
 import ComdCoordinatorCore
-import ComdDistillation
-import ComdDomain
-import ComdRecipes
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import ComdWorkerRuntime
 import Foundation
 

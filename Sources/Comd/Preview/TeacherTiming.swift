@@ -1,7 +1,7 @@
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
 import ComdStore
 
 /// The new requests that the teacher was sent, and their time. Answers from the ledger are not

@@ -1,6 +1,7 @@
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
+import Foundation
 
 /// A run's token and time breakdown by model and kind of phase, summed over all iterations.
 struct CostTables {

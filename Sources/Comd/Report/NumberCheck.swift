@@ -1,6 +1,7 @@
-import ComdDomain
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 
 /// Finds the numbers of a report that no run writes, and that would trap in arithmetic.
 ///

@@ -1,9 +1,11 @@
-import ComdRecipes
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
+import ComdOpenEnded
+package import ComdSharedSteps
+import ComdStore
+import ComdTask
+import ComdTaskRules
 import Foundation
-package import ComdStore
-import ComdTasks
 
 /// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
 /// and instructions for reproducing the run.
@@ -109,12 +111,6 @@ private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
   ])
 }
 
-/// Facts without a value are omitted.
-func definitionList(_ facts: [(String, String?)]) -> String {
-  let rows = facts.compactMap { key, text in text.map { "<dt>\(key)</dt><dd>\(escaped($0))</dd>" } }
-  return "<dl>\(rows.joined())</dl>"
-}
-
 private func charts(_ report: RunReport) -> [String] {
   let iterations = report.iterations
   func curve(_ name: String, _ values: [(iteration: Int, value: Double?)]) -> ChartLine {
@@ -167,18 +163,6 @@ private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let table = evaluationRun.table(titled: "kind")
   return htmlTable("Accuracy by category, " + displayName(evaluationRun.name), table)
     + (evaluationRun.hasInsignificantChange ? "<p>(?): not statistically significant.</p>" : "")
-}
-
-func htmlTable(_ title: String, _ table: Table) -> String {
-  if table.rows.isEmpty { return "" }
-  let head = table.header.map { "<th>\(escaped($0))</th>" }.joined()
-  let body = table.rows.map { row in
-    "<tr>" + row.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>"
-  }
-  return """
-    <h2>\(escaped(title))</h2><div class="wide"><table><thead><tr>\(head)</tr></thead>
-    <tbody>\(body.joined(separator: "\n"))</tbody></table></div>
-    """
 }
 
 /// Lines and bars use the colorblind-safe palette of Okabe & Ito 2008.

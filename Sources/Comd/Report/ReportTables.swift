@@ -1,9 +1,12 @@
-import ComdDomain
-import ComdEvaluation
-import ComdRecipes
-import ComdTasks
+import ComdData
+import ComdMessages
+import ComdOpenEnded
+import ComdSharedRules
+package import ComdSharedSteps
+import ComdStore
+import ComdTask
+import ComdTaskRules
 import Foundation
-package import ComdStore
 
 /// The tables of a run, as text.
 ///
@@ -49,18 +52,6 @@ extension RunReport {
   }
 }
 
-extension InputTrial {
-  var table: Table {
-    let rows = inputs.map {
-      [$0.name + ($0 == chosen ? " (chosen)" : ""), short($0.loss), short($0.gigaflops)]
-    }
-    let trimmed = (trimming ?? []).map {
-      ["\($0.name), on \($0.losses.count) images with blank margins", short($0.loss), "–"]
-    }
-    return (["resolutions tried", "loss before fine-tuning", "GFLOP"], trimmed + rows)
-  }
-}
-
 /// Nil if nothing was skipped.
 func skippedText(_ report: RunReport) -> String? {
   guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
@@ -68,9 +59,6 @@ func skippedText(_ report: RunReport) -> String? {
   let heading = "Some inputs were skipped. They are listed in skipped/ in the run folder."
   return ([heading] + lines).joined(separator: "\n")
 }
-
-/// A table for both the text and the HTML report.
-typealias Table = (header: [String], rows: [[String]])
 
 /// Nil unless the teacher generated the first instructions.
 func firstInstructionsText(_ report: RunReport) -> String? {
@@ -235,29 +223,9 @@ func jobsText(_ jobs: RunReport.Jobs) -> String {
     + "\(jobs.quarantined) quarantined, \(jobs.lost) lost"
 }
 
-/// A table as text, without a trailing newline.
-package func textTable(_ header: [String], _ rows: [[String]]) -> String {
-  String(renderTable([header] + rows.map { $0.map(\.printableLine) }).dropLast())
-}
-
 private func number(_ value: Int?) -> String { value.map { "\($0)" } ?? "–" }
-
-/// A fraction 0…1 in percent, with one decimal.
-package func percent(_ share: Double?) -> String {
-  share.map { String(format: "%.1f %%", $0 * 100) } ?? "–"
-}
 
 private func arrow(_ first: Double?, _ last: Double?) -> String {
   guard let first, let last else { return "–" }
   return String(format: "%.3f → %.3f", first, last)
-}
-
-/// Three significant digits without an exponent: `0.123`, `12.3`, `1230`.
-package func short(_ value: Double) -> String {
-  switch abs(value) {
-  case 100...: String(format: "%.0f", value)
-  case 10..<100: String(format: "%.1f", value)
-  case 1..<10: String(format: "%.2f", value)
-  case _: String(format: "%.3f", value)
-  }
 }

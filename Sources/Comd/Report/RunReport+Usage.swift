@@ -1,10 +1,11 @@
-import ComdRecipes
+import ComdClients
 import ComdCoordinatorRuntime
-import ComdDomain
-import Foundation
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
+package import ComdSharedSteps
 package import ComdStore
-import ComdTasks
+import Foundation
 
 // `comd review` sends requests after the coordinator has written its last report.
 

@@ -1,7 +1,8 @@
-import ComdDomain
-import ComdStore
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
+import ComdMessages
+import ComdSharedSteps
+import ComdStore
 import Foundation
 
 /// One sentence each on a run's training data, accuracy and cost, where available.
@@ -87,14 +88,4 @@ func costText(_ report: RunReport, includesDuration: Bool = true) -> String? {
   guard includesDuration else { return "The run used \(parts.joined(separator: " and "))." }
   return capitalized(first)
     + (parts.count > 1 ? ", with " + parts.dropFirst().joined(separator: " and ") : "") + "."
-}
-
-/// Uppercases the first letter.
-package func capitalized(_ sentence: String) -> String {
-  sentence.prefix(1).uppercased() + sentence.dropFirst()
-}
-
-/// Like `12,345`, in every locale.
-package func grouped(_ number: Int) -> String {
-  number.formatted(.number.locale(Locale(identifier: "en_US")))
 }

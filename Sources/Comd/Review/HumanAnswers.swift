@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 import ComdStore
 
 /// The answers of a human teacher, which go into the run's ledger as soon as they are given. So a

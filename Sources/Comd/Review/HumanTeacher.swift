@@ -1,12 +1,12 @@
+import ComdBasics
 import ComdBlobStore
 import ComdCoordinatorRuntime
-package import ComdDomain
-import ComdExecutors
 import ComdFormats
-import ComdLocks
-import ComdSchemas
+package import ComdMessages
+import ComdPlatform
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 package import Foundation
 
 /// `--teacher human`: a backend whose requests a person answers in the browser.

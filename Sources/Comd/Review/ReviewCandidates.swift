@@ -1,9 +1,9 @@
 import ComdBlobStore
-import ComdDatasets
-import ComdDomain
+import ComdData
 import ComdFormats
-import ComdRecipes
-import ComdTasks
+import ComdMessages
+import ComdSharedRules
+import ComdTask
 
 /// Chooses the further images of a review: random ones that are independent of the run's images,
 /// and of each other. Another frame of a training scene would measure the student's memory.

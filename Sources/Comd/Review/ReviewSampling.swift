@@ -1,9 +1,9 @@
-import ComdRecipes
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
 
 /// How many further images a review may draw, and which teacher answers them within which budget.
 /// It gets what the run's limits leave, unless the user allows more.

@@ -1,12 +1,12 @@
 import ComdBlobStore
 import ComdCoordinatorRuntime
-package import ComdDomain
-import ComdExecutors
-package import Foundation
-import ComdLocations
-import ComdRecipes
+package import ComdMessages
+import ComdPlatform
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
+package import Foundation
 
 /// `comd review`: a person decides where a run's student and its teacher disagree, and the verdict
 /// follows. It holds the run's lock.
@@ -76,6 +76,7 @@ package actor ReviewSession {
       throw ComdError.invalidInput(
         "\(folder) is not a finished run of `comd run --prompt` or `comd label`")
     }
+    try migrateRun(in: folder, reporter)
     store = try RunStore(folder: folder)
     guard let answers = try AnsweredImages.read(from: store) else {
       throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")

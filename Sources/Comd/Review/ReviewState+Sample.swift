@@ -1,9 +1,8 @@
-import ComdDomain
-import ComdSchemas
+import ComdBasics
+import ComdMessages
+import ComdTask
+import ComdTaskRules
 import Foundation
-import ComdJSON
-import ComdRecipes
-import ComdTasks
 
 // What a review's decisions show, and which images it still has to show.
 extension ReviewState {

@@ -1,5 +1,5 @@
-import ComdRecipes
-import ComdTasks
+import ComdTask
+import ComdTaskRules
 
 /// What the page of `comd review` sends when a key decides an image.
 struct SubmittedDecision: Decodable {

@@ -1,16 +1,20 @@
+import ComdBackends
 import ComdBlobStore
-import ComdChatTemplates
+import ComdChat
+import ComdClients
 import ComdCoordinatorCore
-import ComdDatasets
-import ComdDomain
+import ComdData
 import ComdFormats
-import Foundation
-import ComdPromptEncoding
-import ComdRecipes
+import ComdMessages
+import ComdOpenEnded
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
 import ComdTransformer
+import Foundation
 
 /// The inputs that a student could have, and how they are measured.
 struct InputChoice: Sendable {

@@ -1,10 +1,12 @@
+import ComdBlobStore
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdExecutors
-import Foundation
+import ComdMessages
+import ComdPlatform
 import ComdSettings
-import ComdTransport
+import ComdSharedSteps
+import ComdWire
 import ComdWorkerRuntime
+import Foundation
 
 /// Workers on this machine, for a coordinator in this process. They connect over authenticated TCP,
 /// as in a cluster.
@@ -51,7 +53,10 @@ package struct LocalCluster: Sendable {
     var addresses = addresses
     addresses.control.host = "127.0.0.1"
     addresses.bulk.host = "127.0.0.1"
-    try makeKeys(control: addresses.control.zeroMQ, bulk: addresses.bulk.zeroMQ)
+    try replaceReceivedKeys(in: keysFolder, ports: addresses, reporter)
+    let ring = try makeKeys(control: addresses.control.zeroMQ, bulk: addresses.bulk.zeroMQ)
+    // The folder of a prediction is temporary, and has no database yet.
+    if fileSize(folder + "/run.sqlite") != nil { ring.recordAsOwn(.thisFolder) }
     return addresses
   }
 
@@ -87,8 +92,9 @@ package struct LocalCluster: Sendable {
   }
 
   /// Creates keys and access files with these endpoints for the workers, plus one spare.
-  private func makeKeys(control: String, bulk: String) throws {
-    _ = try KeyRing.make(
+  @discardableResult
+  private func makeKeys(control: String, bulk: String) throws -> KeyRing {
+    try KeyRing.make(
       folder: keysFolder, workers: workerNames(workers.count + 1), control: control, bulk: bulk)
   }
 
@@ -131,6 +137,15 @@ package struct LocalCluster: Sendable {
         }
       }
     }
+  }
+}
+
+/// See `KeyRing.replaceIfReceived`. Call it before a coordinator uses keys that the user has not
+/// named.
+func replaceReceivedKeys(in folder: String, ports: CoordinatorSettings, _ reporter: Reporter) throws
+{
+  if let notice = try KeyRing.replaceIfReceived(folder: folder, ports: ports, format: .run) {
+    reporter.info(notice)
   }
 }
 

@@ -1,9 +1,12 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdRecipes
+import ComdMessages
+import ComdOpenEnded
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
 import ComdTransformer
 
 // `resolution: auto` for a vision-language student: performs an `InputTrial` in this process.
@@ -31,10 +34,10 @@ extension Run {
     try outcome.requireNoProblem()
     guard let plan = outcome.plan else { return nil }
     switch try dryRun.sample(of: plan) {
-    case .images(let sample):
+    case let sample as ImageSample:
       guard let task = settings.task else { preconditionFailure("only a task samples images") }
       return try await choice.examples(of: task, from: sample)
-    case .instructions(let sample):
+    case let sample as InstructionSample:
       // Only the side is chosen. Trimming and padding would change the positions and sizes that
       // instructions may ask about.
       if sample.items.allSatisfy(\.images.isEmpty) { return nil }
@@ -45,6 +48,7 @@ extension Run {
         reporter.warning("the teacher cannot be loaded here: \(shortage)")
       }
       return choice.examples(from: answered)
+    default: return nil
     }
   }
 

@@ -1,14 +1,15 @@
+import ComdBackends
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-public import ComdExecutors
-import Foundation
-import ComdRecipes
-import ComdTorch
+import ComdMessages
+public import ComdOpenEndedRules
+public import ComdPlatform
 package import ComdSettings
-package import ComdStore
-public import ComdTasks
+import ComdSharedRules
+package import ComdSharedSteps
+import ComdStore
+public import ComdTaskRules
+import Foundation
 
 /// A distillation run in a folder, with its models on this machine.
 ///
@@ -97,8 +98,8 @@ public struct Run: Sendable {
     self.folder = folder
     self.resultsFrom = resultsFrom
     self.reporter = reporter
-    try RunStore.checkFolder(folder)
-    if let resultsFrom { try RunStore.checkFolder(resultsFrom, as: .source) }
+    if let resultsFrom { try RunStore.checkFolder(resultsFrom, format: .run) }
+    try migrateRun(in: folder, reporter)
     let devices = try LocalDevices(options, reporter)
     defer { devices?.engine.close() }
     deviceCount = devices?.count
@@ -203,11 +204,19 @@ public struct Run: Sendable {
 
   /// Runs only the coordinator; the workers are started on their own machines.
   ///
-  /// - Parameter keys: the cluster's keys folder; nil for the one beside the config file.
+  /// - Parameter keys: a keys folder that the user vouches for; nil for the one beside the config
+  ///   file.
   package func coordinate(keys: String?, onListening: @escaping @Sendable () -> Void) async throws
     -> Result
   {
+    let areNamed = keys != nil
     let keys = keys ?? keysFolder(beside: configFile.path)
+    try requireDiskSpace(workers: 0)
+    if areNamed {
+      try KeyRing(reading: keys).recordAsOwn(.everyCopy)
+    } else {
+      try replaceReceivedKeys(in: keys, ports: settings.coordinator, reporter)
+    }
     return try await unlessTainted(clusterKeys: keys) {
       let service = try await choosingInput().coordinator(keys: keys, allowsOtherPorts: false)
       return try result(
@@ -272,4 +281,14 @@ extension ClassifierSettings.Encoder {
 
 func keysFolder(beside config: String) -> String {
   URL(filePath: config).deletingLastPathComponent().appending(path: "keys").path
+}
+
+/// Brings the run in a folder to the present format, if there is one of an earlier version.
+func migrateRun(in folder: String, _ reporter: Reporter) throws {
+  guard try RunStore.checkFolder(folder, format: .run),
+    let backup = try RunStore(folder: folder).backupBeforeMigration
+  else { return }
+  reporter.info(
+    "upgraded \(folder) to the format of comd \(comdVersion), with all of its answers. \(backup) "
+      + "is its earlier database, which you may delete")
 }

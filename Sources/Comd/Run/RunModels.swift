@@ -1,13 +1,15 @@
-import ComdChatTemplates
-import ComdDomain
+package import ComdBackends
+import ComdChat
+import ComdClients
 import ComdFormats
-import Foundation
-import ComdHub
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 package import ComdSettings
+import ComdSharedSteps
 import ComdStore
-package import ComdTorch
+import ComdTask
 import ComdTransformer
+import Foundation
 
 extension RunSettings {
   /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
@@ -32,7 +34,7 @@ extension RunSettings {
       try settings.resolveLocalModels(in: store, reporter)
     }
     settings.checkLearningRate(reporter)
-    try settings.applyPixelMapping()
+    try settings.applyPixelMapping(of: store)
     try settings.limitTeacher(reporter)
     if classifier == nil, store != nil || task == nil {
       try settings.applyStudentResolution(in: store)
@@ -56,7 +58,7 @@ extension RunSettings {
       if source.adapter != nil, role == .student, configured.engine != nil {
         throw ComdError.failed(
           "models.student is a PEFT adapter, which an external `engine:` may ignore; merge it with "
-            + "`comd model convert \(model.path) --out FOLDER`, and use that folder")
+            + "`comd model convert \(shellWord(model.path)) --out FOLDER`, and use that folder")
       }
       sources[role] = source
       model.path = try source.path()
@@ -67,13 +69,8 @@ extension RunSettings {
       }
       try model.findChatTemplate()
       guard model.usesDefaultPrecision else { return }
-      let allows8Bit = role != .student || configured.freezesLanguageModel
-      try model.choosePrecision(for: role, allows8Bit: allows8Bit, in: store, reporter)
-      if role == .student {
-        // The student is validated in the precision in which it will be used.
-        let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
-        studentPrecision = try store?.pinnedPrecision(named: "answering", unlessStarted: lowest)
-      }
+      let answering = try model.choosePrecision(for: role, in: store, reporter)
+      if role == .student { studentPrecision = answering }
     }
 
     if downloads.missingBytes > 0 {
@@ -229,16 +226,30 @@ extension RunStore {
 }
 
 extension ModelSettings {
-  /// Replaces `precision: auto` by the fastest precision that the role allows.
+  /// Replaces `precision: auto` by the fastest precision that costs no accuracy in this role.
+  ///
+  /// - Returns: the precision in which the model answers. A student is validated in it, and its
+  ///   frozen vision encoder also runs in it during training.
   fileprivate mutating func choosePrecision(
-    for role: ModelRole, allows8Bit: Bool, in store: RunStore?, _ reporter: Reporter
-  ) throws {
-    let fastest = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-    precision = try store?.pinnedPrecision(named: role.rawValue, unlessStarted: fastest) ?? fastest
-    usesDefaultPrecision = false
-    if precision != .f32 {
-      reporter.info("the \(role.rawValue) computes in \(precision.rawValue) (precision: auto)")
+    for role: ModelRole, in store: RunStore?, _ reporter: Reporter
+  ) throws -> Precision {
+    func pinned(_ use: String, allows8Bit: Bool) throws -> Precision {
+      let fastest = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
+      return try store?.pinnedPrecision(named: use, unlessStarted: fastest) ?? fastest
     }
+    // Training through a language model in 8 bits can cost accuracy: see docs/training.md.
+    let own = try pinned(role.rawValue, allows8Bit: role != .student)
+    let answering = role == .student ? try pinned("answering", allows8Bit: true) : own
+    precision = own
+    usesDefaultPrecision = false
+    if answering != own {
+      reporter.info(
+        "the student is trained in \(own.rawValue), and answers in \(answering.rawValue) "
+          + "(precision: auto)")
+    } else if own != .f32 {
+      reporter.info("the \(role.rawValue) computes in \(own.rawValue) (precision: auto)")
+    }
+    return answering
   }
 
   /// Needs no weights. Unreadable files are reported later, when the run is prepared.

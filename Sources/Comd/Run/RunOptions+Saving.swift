@@ -1,9 +1,9 @@
-import ComdDomain
-import ComdLocations
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import Foundation
 
 // Every run saves its options as `cluster.yaml` in its folder. With that file, a cluster can resume
@@ -11,7 +11,7 @@ import Foundation
 
 extension RunOptions {
   /// The fact with the text that comd wrote, which shows whether the user has edited the file.
-  private static let configTextFact = "options_config"
+  static let configTextFact = "options_config"
   private static let listedChangesMax = 3
 
   /// Saves the resolved options in the run's folder, with the defaults that were chosen.
@@ -25,6 +25,7 @@ extension RunOptions {
     let path = folder + "/cluster.yaml"
     let text = resolved.savedText
     let kept = try Self.keptDefaults(in: folder)
+    let chosen = kept?.adding(resolved.chosenDefaults) ?? resolved.chosenDefaults
     let oldText = try? String(contentsOfFile: path, encoding: .utf8)
 
     var writesFile = oldText != text
@@ -37,7 +38,7 @@ extension RunOptions {
       } else if isEdited || kept != nil {
         let saved = try GivenSettings(file: path).resolve(
           inputs: .unchecked, environment: blindEnvironment(in: folder),
-          keeping: kept ?? resolved.chosenDefaults
+          keeping: chosen
         ).settings
         var conflicts = resolved.settings.changes(since: saved)
         if !isEdited { conflicts = try Self.pinned(conflicts, in: folder) }
@@ -51,7 +52,7 @@ extension RunOptions {
 
     let store = try RunStore(folder: folder)
     defer { store.close() }
-    if kept == nil { try store.setValue(Self.chosenDefaultsFact, resolved.chosenDefaults) }
+    try store.setValue(Self.chosenDefaultsFact, chosen)
     guard writesFile else { return }
     try store.setFact(Self.configTextFact, text)
     try write(Data(text.utf8), toFile: path)
@@ -89,11 +90,11 @@ extension RunOptions {
     }
     let resuming =
       defaults.resumesFromConfig
-      ? "To resume the run, pass `--config \(path) --dir \(folder)`"
+      ? "To resume the run, pass `--config \(shellWord(path)) --dir \(shellWord(folder))`"
       : "To resume it, pass its options"
     return .invalidInput(
       "\(path) has other settings than these options (\(differences.joined(separator: "; "))). "
         + "\(resuming). To start another run, which reuses the answers to identical requests, add "
-        + "`--results-from \(folder)` and another --dir")
+        + "`--results-from \(shellWord(folder))` and another --dir")
   }
 }

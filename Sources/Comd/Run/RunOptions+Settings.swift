@@ -1,14 +1,16 @@
 import ComdBlobStore
-import ComdDatasets
-import ComdDistillation
-import ComdDomain
+import ComdClients
+import ComdData
 import ComdFormats
-import ComdLocations
-import ComdRecipes
+import ComdMessages
+import ComdOpenEndedRules
+import ComdPlatform
 package import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
 import ComdTransformer
+import Foundation
 
 // Resolves options with what the defaults need to know about the models, the endpoint and the
 // images. `SettingsResolver` has the order of precedence, and `DefaultRules.swift` the defaults.
@@ -55,6 +57,9 @@ extension RunOptions {
         "these keys of \(given.file ?? "") belong to what has been replaced, so this run does not "
           + "use them: \(keys)")
     }
+    // The run that saved a file has warned of its keys.
+    let ineffective = resolved.ineffective.filter { !$0.isFromFile || !hasSavedConfig }
+    for warning in ineffective.warnings { reporter.warning(warning) }
     if !given.omittedKeys.isEmpty {
       reporter.warning(
         "\(given.file ?? "") was saved without what may be a secret in "
@@ -81,8 +86,19 @@ extension RunOptions {
 
   /// Nil unless a run has started in the folder.
   static func keptDefaults(in folder: String) throws -> ChosenDefaults? {
-    guard let store = try? RunStore(reading: folder), try store.hasStarted() else { return nil }
-    return try store.value(chosenDefaultsFact) ?? ChosenDefaults()
+    guard fileSize(folder + "/run.sqlite") ?? 0 > 0 else { return nil }
+    let store = try RunStore(reading: folder)
+    guard try store.hasStarted() else { return nil }
+    let kept: ChosenDefaults = try store.value(chosenDefaultsFact) ?? ChosenDefaults()
+    // While the settings of training may change, so do the defaults that follow from them.
+    return kept.releasing(try store.unusedSections().intersection(["pretrain", "finetune"]))
+  }
+
+  /// Whether the config file is one that a run has saved in its folder, and is unedited.
+  private var hasSavedConfig: Bool {
+    guard let file = given.file else { return false }
+    let folder = URL(filePath: absolutePath(file)).deletingLastPathComponent().path
+    return (try? RunStore(reading: folder).fact(Self.configTextFact)) == given.fileText
   }
 
   /// A run saves the teacher's URL and the name of its key, so neither may be a secret.
@@ -161,10 +177,14 @@ extension InstructionCount {
   private static func instructions(of record: InstructionRecord, turns: TurnHandling)
     -> [Instruction]
   {
-    let digests = Dictionary(record.images.map { ($0, Digest(hashing: $0.utf8)) }) { $1 }
-    return record.questions.map { question in
-      let messages = (turns == .split ? question.alone : question.withContext).map { message in
-        message.mapImages { digests[$0] ?? Digest(hashing: $0.utf8) }
+    let digests = record.images.map { Digest(hashing: $0.utf8) }
+    let firstAnswered = record.questions.firstIndex { $0.reference != nil } ?? .max
+    return record.questions.enumerated().map { position, question in
+      var messages = question.alone(digests)
+      if turns == .context {
+        // It matters only that there are earlier turns, and copying them would take quadratic time.
+        messages =
+          position > firstAnswered ? [.assistant("")] + messages : question.withContext(digests)
       }
       let lineage = Lineage.imported(record: record.name, turn: 0)
       return InstructionDraft(messages: messages, type: record.type, lineage: lineage).instruction

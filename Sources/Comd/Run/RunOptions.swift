@@ -1,6 +1,6 @@
-import ComdSchemas
+import ComdBasics
 public import ComdSettings
-package import ComdTasks
+package import ComdTaskRules
 
 /// The settings that a run is given. Every other setting has its default.
 ///

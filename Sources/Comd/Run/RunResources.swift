@@ -1,12 +1,12 @@
+import ComdBackends
 import ComdBlobStore
-import ComdDistillation
-import ComdDomain
-import ComdExecutors
 import ComdFormats
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTorch
 import ComdTransformer
 import ComdWorkerRuntime
 
@@ -54,30 +54,40 @@ extension Run {
     return max(1, min(availableProcessors() / 8, fitting, settings.finetune.virtualRanks))
   }
 
-  /// Refuses to start if the students and checkpoints would fill the disk. Cached image features
-  /// are not counted: they leave most of the free space.
+  /// Refuses to start a run that would pay for answers, and then fail for lack of disk space.
+  ///
+  /// - Parameter workers: those on this machine.
   func requireDiskSpace(workers: Int) throws {
-    guard settings.classifier == nil, settings.engine == nil, !settings.device.usesTorch,
-      settings.method.iterations > 0, try !RunStore(reading: folder).hasStarted(),
-      let outline = try? ModelOutline(settings.models.student.path)
-    else { return }
-    let arguments = settings.finetune
-    let layout = ParameterLayout(outline.config, adapters: arguments.adapters)
-    // Each student is stored once, exported once, and cached by each worker; a checkpoint has the
-    // trained weights and two moments, and two are kept while a third arrives.
-    let students = (settings.method.iterations + (settings.hasPretraining ? 1 : 0)) * (2 + workers)
-    let needed = 4 * (students * layout.count + 9 * layout.range(of: arguments.trained).count)
     let free = Int(freeBytes(at: folder))
-    guard free > 0, free < needed else { return }
+    let needed = settings.diskBytes(workers: workers)
+    guard free > 0, free < needed, try !RunStore(reading: folder).hasStarted() else { return }
     let fewerStudents = settings.method.iterations > 1 ? ", pass fewer --iterations" : ""
     throw ComdError.invalidInput(
-      "the run needs up to \(short(Double(needed) / 1e9)) GB for its students and checkpoints, but "
-        + "\(folder) has \(short(Double(free) / 1e9)) GB free: make room\(fewerStudents), or "
-        + "use another --dir")
+      "the run needs up to \(short(Double(needed) / 1e9)) GB for its students and checkpoints, "
+        + "including a reserve of \(Uploads.reservedBytes >> 20) MiB, but \(folder) has "
+        + "\(short(Double(free) / 1e9)) GB free: make room\(fewerStudents), or use another --dir")
   }
 }
 
 extension RunSettings {
+  /// The free space without which the workers' students and checkpoints may be refused. Their size
+  /// is known only for the native engine. Cached image features are not counted: they leave most of
+  /// the free space.
+  func diskBytes(workers: Int) -> Int {
+    let trainings = method.iterations + (hasPretraining ? 1 : 0)
+    guard classifier == nil, trainings > 0 else { return 0 }
+    let reserve = Int(Uploads.reservedBytes)
+    guard engine?.train == nil, !device.usesTorch,
+      let outline = try? ModelOutline(models.student.path)
+    else { return reserve }
+    let arguments = method.iterations > 0 ? finetune : pretrain
+    let layout = ParameterLayout(outline.config, adapters: arguments.adapters)
+    // Each student is stored once, exported once, and cached by each worker; a checkpoint has the
+    // trained weights and two moments, and two are kept while a third arrives.
+    let students = trainings * (2 + workers)
+    return reserve + 4 * (students * layout.count + 9 * layout.range(of: arguments.trained).count)
+  }
+
   /// What the models' configs say about a run, before their weights are downloaded.
   func adviceBeforeDownload() throws -> [String] {
     let photo = SampleShape.typical

@@ -1,8 +1,8 @@
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdLocations
-import ComdRecipes
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
 import Foundation
 
@@ -18,7 +18,8 @@ package struct TaintedRun: Error, CustomStringConvertible {
   let generatedInstructions: String?
 
   package var description: String {
-    message(cleanRun: "the same command with another --dir and `--results-from \(folder)`")
+    message(
+      cleanRun: "the same command with another --dir and `--results-from \(shellWord(folder))`")
   }
 
   /// A folder beside this run's that does not exist yet.

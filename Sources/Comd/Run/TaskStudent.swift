@@ -1,10 +1,10 @@
-import ComdDatasets
-import ComdDomain
+import ComdData
 import ComdFormats
-import ComdRecipes
+import ComdMessages
 import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
 import ComdTransformer
 
 // Checks the settings against the student, and gives the student its input.

@@ -1,6 +1,6 @@
 import ComdBlobStore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
 import Foundation
 
 /// Starts, supervises and stops the worker processes of `comd run`.

@@ -1,6 +1,6 @@
-import Foundation
-import ComdLocations
+import ComdPlatform
 import ComdSettings
+import Foundation
 
 // Rules for the values of all commands' arguments, so that no option has to repeat them.
 

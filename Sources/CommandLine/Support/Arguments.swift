@@ -1,9 +1,10 @@
 public import ArgumentParser
 import Comd
-public import ComdDomain
-import Foundation
-public import ComdSettings
+public import ComdMessages
+import ComdSettings
+import ComdSharedSteps
 import ComdStore
+import Foundation
 
 extension FloatFormat: ExpressibleByArgument {}
 
@@ -74,7 +75,7 @@ struct RunFolderOption: ParsableArguments {
   func validate() throws { try Self.validate(folder) }
 
   static func validate(_ folder: String) throws {
-    do { try RunStore.checkFolder(folder) } catch {
+    do { try RunStore.checkFolder(folder, format: .run) } catch {
       throw ValidationError("\(error).")
     }
   }

@@ -1,9 +1,9 @@
 import Comd
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdSettings
 import Foundation
 import Logging
-import ComdSettings
-import ComdLocks
 
 /// Like `untilStopped`, while a separate process serves the run's dashboard, so that no request,
 /// however large or malicious, can disturb the run. The run continues if that cannot start.
@@ -42,11 +42,13 @@ private func keepDashboard(_ options: [String]) async throws {
   while true {
     // This process relays the output, which would otherwise garble its progress display.
     let messages = Pipe()
-    messages.fileHandleForReading.readabilityHandler = { handle in
-      let text = String(decoding: handle.availableData, as: UTF8.self)
-      if text.isEmpty { handle.readabilityHandler = nil }
-      for line in text.split(separator: "\n") where isNew(String(line)) {
-        liveLine.write(String(line))
+    // Not a readability handler: libdispatch can crash if one is removed while its pipe hangs up.
+    Thread.detachNewThread {
+      while case let bytes = messages.fileHandleForReading.availableData, !bytes.isEmpty {
+        let text = String(decoding: bytes, as: UTF8.self)
+        for line in text.split(separator: "\n") where isNew(String(line)) {
+          liveLine.write(String(line))
+        }
       }
     }
     let start = ContinuousClock.now

@@ -1,4 +1,5 @@
 import Comd
+import ComdSharedSteps
 import Foundation
 
 /// Several lines on standard error that are redrawn in place.

@@ -1,6 +1,7 @@
 import Comd
+import ComdPlatform
+import ComdSharedSteps
 import Foundation
-import ComdLocks
 
 /// The progress display on standard error. On a terminal, it is one or more lines redrawn in place;
 /// otherwise, a plain line is printed every few seconds while it changes.

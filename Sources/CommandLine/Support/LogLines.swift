@@ -1,7 +1,7 @@
 import Comd
-import ComdExecutors
+import ComdPlatform
+import ComdSharedSteps
 import Foundation
-import ComdLocks
 package import Logging
 
 /// The level that `COMD_LOG` names.

@@ -1,4 +1,5 @@
 import Comd
+import ComdSharedSteps
 import Foundation
 package import Logging
 

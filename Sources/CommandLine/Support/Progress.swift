@@ -1,8 +1,9 @@
 import ArgumentParser
 package import Comd
 import ComdCoordinatorCore
+import ComdPlatform
+import ComdSharedSteps
 import Foundation
-import ComdLocks
 import Logging
 
 /// Shows the library's events on standard error.

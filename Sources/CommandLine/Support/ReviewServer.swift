@@ -1,6 +1,6 @@
 import Comd
-import ComdDashboard
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
 import ComdSettings
 import Foundation
 

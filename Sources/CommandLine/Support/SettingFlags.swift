@@ -1,6 +1,7 @@
 import ArgumentParser
 import Comd
-import ComdLocations
+import ComdClients
+import ComdPlatform
 import ComdSettings
 import Foundation
 

@@ -1,5 +1,5 @@
+import ComdPlatform
 import Dispatch
-import ComdExecutors
 import Foundation
 
 /// Runs work that the first SIGINT or SIGTERM cancels. A second signal exits immediately with code

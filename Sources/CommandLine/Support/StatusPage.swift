@@ -1,7 +1,8 @@
 import Comd
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
+import ComdSharedSteps
 import Foundation
 
 extension StatusReport {

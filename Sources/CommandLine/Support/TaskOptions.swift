@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import ComdDatasets
+import ComdData
 import ComdSettings
-import ComdTasks
+import ComdSharedRules
 
 // The flags of settings that commands without a run have too, such as `comd predict`.
 

@@ -1,10 +1,10 @@
 public import ComdCoordinatorCore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdStore
+import ComdWire
 import Foundation
 import Logging
-import ComdStore
-import ComdTransport
 
 /// The requests of `comd status` and similar commands, authenticated with the operator's key.
 enum AdminRequest: Codable, Sendable {
@@ -55,7 +55,7 @@ public enum AdminError: Error, CustomStringConvertible {
   public var description: String {
     switch self {
     case .notRunning(let folder, .finished):
-      "the run in \(folder) is finished: `comd report --dir \(folder)`"
+      "the run in \(folder) is finished: `comd report --dir \(shellWord(folder))`"
     case .notRunning(let folder, .starting):
       "the run in \(folder) is starting: it fetches the models, and may choose the resolution"
     case .notRunning(let folder, .stopped):

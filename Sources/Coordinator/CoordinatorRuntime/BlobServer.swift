@@ -1,10 +1,9 @@
-import ComdCoordinatorCore
-import ComdDomain
-import ComdExecutors
 import ComdBlobStore
+import ComdCoordinatorCore
+import ComdMessages
+import ComdPlatform
+import ComdWire
 import Logging
-import ComdWireFormat
-import ComdTransport
 
 /// Serves blobs to workers over the bulk socket, points them to peers that have a copy, and
 /// receives uploads. Runs on its own thread, because it blocks on the disk.

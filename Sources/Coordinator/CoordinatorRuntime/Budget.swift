@@ -1,11 +1,10 @@
 import ComdBlobStore
+package import ComdClients
 package import ComdCoordinatorCore
-package import ComdDomain
-package import ComdEndpoints
-import Foundation
-import ComdLocations
-package import ComdSettings
+package import ComdMessages
+import ComdPlatform
 package import ComdStore
+import Foundation
 
 /// What endpoints have cost according to a ledger, and whether they may be sent more.
 package struct Budget: Sendable {
@@ -33,14 +32,14 @@ package struct Budget: Sendable {
   private var spareRequests = Int.max
 
   /// The budget of a run.
-  package init(_ settings: RunSettings, store: RunStore) {
+  package init(_ settings: ServiceSettings, store: RunStore) {
     let teacherRoles = settings.teacherRoles
     func owner(_ role: ModelRole) -> ModelRole { teacherRoles.contains(role) ? .teacher : role }
     ledger = store.ledger
     amount = settings.budget
     prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
     requests = (settings.requestLimit, teacherRoles)
-    spareRequests = settings.spareTeacherRequests
+    spareRequests = settings.spareRequests
   }
 
   /// The budget of a teacher that predicts.
@@ -135,12 +134,5 @@ package struct Budget: Sendable {
       before = before + (price.cost(of: used) ?? 0)
     }
     if cost > amount { throw .limit(.budget(spent: before, limit: amount)) }
-  }
-}
-
-extension RunSettings {
-  /// The judge and the augmentor are the teacher, unless they are separate models.
-  var teacherRoles: [ModelRole] {
-    ModelRole.allCases.filter { $0 == .teacher || model(of: $0) == nil }
   }
 }

@@ -1,7 +1,7 @@
-import ComdDomain
-import ComdExecutors
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdPlatform
+import Foundation
 
 /// The chunk lists of blobs that workers fetch from each other, stored in `RUN/pieces`. Lists for
 /// the user's models are built during hashing, the others on first request.

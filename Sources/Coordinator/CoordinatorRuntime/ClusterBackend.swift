@@ -1,7 +1,7 @@
 import ComdBlobStore
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
 import ComdStore
 
 /// Gives requests to a coordinator's workers, and forgets each one once it is answered.

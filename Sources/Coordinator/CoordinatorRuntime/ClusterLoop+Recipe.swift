@@ -1,6 +1,6 @@
 package import ComdCoordinatorCore
-package import ComdDomain
-import ComdExecutors
+package import ComdMessages
+import ComdPlatform
 
 /// The state machine has been replaced, so the recipe has to run from the top.
 struct Restarted: Error {}

@@ -1,13 +1,12 @@
-package import ComdCoordinatorCore
-import Dispatch
-import ComdDomain
-import ComdExecutors
-import ComdWireFormat
-import Foundation
 import ComdBlobStore
-package import Logging
+package import ComdCoordinatorCore
+import ComdMessages
+import ComdPlatform
 package import ComdStore
-package import ComdTransport
+package import ComdWire
+import Dispatch
+import Foundation
+package import Logging
 
 /// Owns the run's state machine. Handles one event at a time: persists, then sends messages.
 ///

@@ -1,8 +1,6 @@
 import ComdBlobStore
-package import ComdDomain
-import ComdExecutors
-import ComdLocks
-package import ComdSettings
+package import ComdMessages
+import ComdPlatform
 import ComdStore
 package import Logging
 
@@ -26,7 +24,7 @@ extension CoordinatorService {
   ) async throws -> Value {
     let value = Mutex<Value?>(nil)
     var service = CoordinatorService(
-      settings: nil, at: addresses, runFolder: folder, keysFolder: keysFolder, log: log
+      nil, at: addresses, runFolder: folder, keysFolder: keysFolder, log: log
     ) { opened in
       let manifest = try opened.fileDigests.manifest(of: files, in: RunFolder(path: folder))
       let model = try opened.store.blobs.put(manifest.canonicalBytes)

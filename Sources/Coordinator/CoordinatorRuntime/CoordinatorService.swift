@@ -1,12 +1,11 @@
 import ComdBlobStore
 public import ComdCoordinatorCore
-package import ComdDomain
-public import ComdExecutors
+package import ComdMessages
+public import ComdPlatform
+package import ComdStore
+import ComdWire
 import Foundation
 package import Logging
-package import ComdSettings
-package import ComdStore
-import ComdTransport
 
 /// How a coordinator ended without an error.
 public enum RunEnd: Hashable, Sendable {
@@ -39,8 +38,8 @@ package struct OpenedRun: Sendable {
   package let progress = PreparationProgress()
 
   /// The caller closes `store`.
-  package init(folder: String) throws {
-    store = try RunStore(folder: folder)
+  package init(folder: String, format: DatabaseFormat) throws {
+    store = try RunStore(folder: folder, format: format)
     fileDigests = FileDigestCache(path: RunFolder(path: folder).fileDigests, blobs: store.blobs)
   }
 }
@@ -48,7 +47,7 @@ package struct OpenedRun: Sendable {
 /// A coordinator process, which starts a new run, resumes an existing one, or serves predictions.
 public struct CoordinatorService: Sendable {
   /// Nil for predictions, which have no endpoints, limits or verification, and store nothing.
-  private let settings: RunSettings?
+  private let settings: CoordinatedRun?
   private let addresses: CoordinatorSettings
   private let makeProgram: @Sendable (OpenedRun) throws -> any RunProgram
   private let folder: RunFolder
@@ -67,16 +66,7 @@ public struct CoordinatorService: Sendable {
   /// - Parameter makeProgram: called before any port is opened. It throws if the run in the folder
   ///   was started with other inputs.
   package init(
-    settings: RunSettings, runFolder: String, keysFolder: String, allowsOtherPorts: Bool = false,
-    log: Logger, makeProgram: @escaping @Sendable (OpenedRun) throws -> any RunProgram
-  ) {
-    self.init(
-      settings: settings, at: settings.coordinator, runFolder: runFolder, keysFolder: keysFolder,
-      allowsOtherPorts: allowsOtherPorts, log: log, makeProgram: makeProgram)
-  }
-
-  init(
-    settings: RunSettings?, at addresses: CoordinatorSettings, runFolder: String,
+    _ settings: CoordinatedRun?, at addresses: CoordinatorSettings, runFolder: String,
     keysFolder: String, allowsOtherPorts: Bool = false, log: Logger,
     makeProgram: @escaping @Sendable (OpenedRun) throws -> any RunProgram
   ) {
@@ -101,7 +91,7 @@ public struct CoordinatorService: Sendable {
     onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
     onProgress: @escaping @Sendable (StatusReport) -> Void = { _ in }
   ) async throws -> RunEnd {
-    let opened = try OpenedRun(folder: folder.path)
+    let opened = try OpenedRun(folder: folder.path, format: settings?.format ?? .withoutRecipe)
     let store = opened.store
     let fileDigests = opened.fileDigests
     let program = try makeProgram(opened)
@@ -113,9 +103,9 @@ public struct CoordinatorService: Sendable {
     let bulk = try listen(at: addresses.bulk, security, .bulk)
     let endpoints = "control \(control.endpoint), bulk \(bulk.endpoint)"
     if let settings {
-      log.info("run \(settings.run): \(endpoints)")
-      if settings[\.verify] > 0, let reason = settings.unverifiable { log.info("\(reason)") }
-      fileDigests.relocate(to: settings.data.images)
+      log.info("run \(settings.machine.run): \(endpoints)")
+      if settings.verifiedShare > 0, let reason = settings.unverifiable { log.info("\(reason)") }
+      fileDigests.relocate(to: settings.images)
     } else {
       log.notice("waiting for workers: \(endpoints)")
     }
@@ -141,7 +131,8 @@ public struct CoordinatorService: Sendable {
     let restore = { @Sendable in try restoreMachine(from: store, revoked: revoked.names()) }
     let loop = ClusterLoop(
       machine: try restore(), store: store, control: control, progress: opened.progress,
-      jobLimit: try settings.flatMap { try JobLimit($0, store: store) }, log: log, restore: restore,
+      jobLimit: try settings.flatMap { try JobLimit($0.services, store: store) }, log: log,
+      restore: restore,
       nameFiles: { fileDigests.withNames($0) })
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
@@ -152,13 +143,13 @@ public struct CoordinatorService: Sendable {
     let updates = KeyUpdates(
       keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
       blobs: blobServer, log: log)
-    let budget = settings.map { Budget($0, store: store) }
+    let budget = settings.map { Budget($0.services, store: store) }
     let admin = AdminHandler(
       loop: loop, control: control, keys: updates, store: store, budget: budget, log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
     let services = try await modelServices(within: budget, for: opened)
 
-    let timing = settings?.timing ?? Timing()
+    let timing = settings?.machine.timing ?? Timing()
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [
       blobServer.run, updates.watch, { try await serve(control, loop, admin) },
@@ -243,7 +234,7 @@ public struct CoordinatorService: Sendable {
   {
     guard let settings, let budget else { return nil }
     let services = try ModelServices(
-      settings, budget: budget, humanTeacher: humanTeacher, log: log,
+      settings.services, budget: budget, humanTeacher: humanTeacher, log: log,
       image: { try run.fileDigests.content(of: $0) })
     try await services.recallAnswers(from: run.store)
     return services
@@ -311,10 +302,11 @@ func local(_ endpoint: String) -> String {
 }
 
 extension RunStore {
-  func machineSettings(_ settings: RunSettings) throws -> MachineSettings {
-    var run = MachineSettings(settings, kernelSet: try kernelSet())
-    if settings[\.verify] > 0, run.engine != .torch {
-      run.verification = Verification(share: settings[\.verify], seed: try verificationSeed())
+  func machineSettings(_ settings: CoordinatedRun) throws -> MachineSettings {
+    var run = settings.machine
+    run.kernelSet = try kernelSet()
+    if settings.verifiedShare > 0, run.engine != .torch {
+      run.verification = Verification(share: settings.verifiedShare, seed: try verificationSeed())
     }
     return run
   }

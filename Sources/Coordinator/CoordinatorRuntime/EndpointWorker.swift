@@ -1,11 +1,10 @@
+import ComdClients
 import ComdCoordinatorCore
-import ComdDomain
-import ComdEndpoints
-import ComdExecutors
-import Logging
-import ComdSettings
+import ComdMessages
+import ComdPlatform
 import ComdStore
-import ComdTransport
+import ComdWire
+import Logging
 
 /// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint, or to a human
 /// teacher. Runs in the coordinator's process, so that no worker needs the API key.

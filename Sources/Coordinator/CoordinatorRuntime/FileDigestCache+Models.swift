@@ -1,6 +1,6 @@
 package import ComdBlobStore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
 
 extension FileDigestCache {
   /// Hashes a model's files on all cores, and keeps their chunk lists in a run's folder.

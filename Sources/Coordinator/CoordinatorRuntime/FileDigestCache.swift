@@ -1,10 +1,9 @@
-package import ComdDatasets
-package import ComdDomain
-import ComdExecutors
+package import ComdBlobStore
+package import ComdData
 import ComdFormats
+package import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdBlobStore
-import ComdLocks
 
 /// The user's models and images, which are served as blobs without being copied.
 ///
@@ -36,8 +35,6 @@ package final class FileDigestCache: Sendable {
     var savedAt = ContinuousClock.now
   }
 
-  /// Larger files are not accepted as images.
-  private static let imageBytesMax: Int64 = 512 << 20
   /// The maximum aspect ratio. Models resize the shorter edge to a fixed length, which would make a
   /// narrower image enormous.
   private static let aspectMax = 200
@@ -49,7 +46,7 @@ package final class FileDigestCache: Sendable {
   package let isWhole: Bool
 
   /// - Parameter blobs: stores images that are embedded in their records.
-  init(path: String, blobs: BlobFolder) {
+  package init(path: String, blobs: BlobFolder) {
     self.path = path
     self.blobs = blobs
     var initial = State()
@@ -105,8 +102,8 @@ package final class FileDigestCache: Sendable {
     let file = try folder.file(name)
     guard let status = try? FileStatus(file) else { throw .imageMissing(name) }
     if let known = known(file, status), known.image != nil { return known }
-    guard status.size <= Self.imageBytesMax else {
-      throw .imageUnreadable(name, "the file is too large for an image (\(status.size) bytes)")
+    guard status.size <= InputImage.fileBytesMax else {
+      throw .imageUnreadable(name, InputImage.tooLarge)
     }
     guard let data = FileManager.default.contents(atPath: file) else { throw .imageMissing(name) }
     let bytes = [UInt8](data)
@@ -131,7 +128,8 @@ package final class FileDigestCache: Sendable {
       entry.image =
         long > Self.aspectMax * short
         ? .unreadable(
-          reason: "it is \(image.width)×\(image.height) pixels, too narrow; crop it")
+          reason: "it is \(image.width)×\(image.height) pixels, too narrow for the limit of "
+            + "\(Self.aspectMax):1; crop it")
         : .size(width: image.width, height: image.height)
     } catch {
       entry.image = .unreadable(reason: "it \(error.problem); \(error.remedy)")

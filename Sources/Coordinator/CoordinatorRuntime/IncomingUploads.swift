@@ -1,7 +1,6 @@
-import ComdDomain
 import ComdBlobStore
-import ComdWireFormat
-import ComdTransport
+import ComdMessages
+import ComdWire
 
 /// Fetches the blobs that workers offer, over their own connections.
 ///

@@ -1,6 +1,6 @@
+import ComdClients
 import ComdCoordinatorCore
-import ComdDomain
-package import ComdSettings
+import ComdMessages
 package import ComdStore
 
 /// The request limit of a teacher that is a local model or a person. The ledger counts no requests
@@ -15,9 +15,9 @@ package struct JobLimit: Sendable {
 
   /// Nil if the ledger enforces the limit, or if the run has none. A run with a limit of 0 plans no
   /// requests about its images, but may still have to calibrate its teacher.
-  package init?(_ settings: RunSettings, store: RunStore) throws {
-    guard settings.endpoints[.teacher] == nil || settings.hasHumanTeacher,
-      let limit = settings.requestLimit, limit > 0
+  package init?(_ settings: ServiceSettings, store: RunStore) throws {
+    guard settings.endpoints[.teacher]?.isHuman != false, let limit = settings.requestLimit,
+      limit > 0
     else { return nil }
     self.limit = limit
     roles = settings.teacherRoles

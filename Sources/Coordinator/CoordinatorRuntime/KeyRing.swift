@@ -1,6 +1,6 @@
-import Foundation
 import ComdBlobStore
-package import ComdTransport
+package import ComdWire
+import Foundation
 
 /// Why the cluster's keys could not be read or created.
 public struct KeyRingError: Error, CustomStringConvertible {
@@ -21,12 +21,12 @@ public struct KeyRing: Sendable {
   static let admin = "@admin"
 
   public let folder: String
-  package let keys: CurveKeyPair
+  package private(set) var keys: CurveKeyPair
   /// Name → public key, including the operator's.
   private(set) var allowed: [String: String]
   public private(set) var revoked: Set<String>
 
-  private static func coordinatorPath(_ folder: String) -> String { folder + "/coordinator.json" }
+  static func coordinatorPath(_ folder: String) -> String { folder + "/coordinator.json" }
   private static func allowedPath(_ folder: String) -> String { folder + "/allowed.json" }
   private static func revokedPath(_ folder: String) -> String { folder + "/revoked.json" }
   /// The files that change while a coordinator runs.
@@ -117,6 +117,20 @@ extension KeyRing {
     } catch {
       throw KeyRingError(path: folder, what: "cannot revoke \(worker): \(error)")
     }
+  }
+
+  /// Replaces every key, so that no earlier access file is accepted. Revoked names stay revoked.
+  mutating func replaceKeys(control: String, bulk: String) throws {
+    let files = (try? FileManager.default.contentsOfDirectory(atPath: folder + "/workers")) ?? []
+    let workers = files.compactMap { $0.wholeMatch(of: /(.+)\.access/).map { String($0.1) } }
+    for path in workers.map(accessPath) + [adminAccessPath] where fileSize(path) != nil {
+      try FileManager.default.removeItem(atPath: path)
+    }
+    keys = try CurveKeyPair.generate()
+    allowed = [:]
+    for name in workers + [Self.admin] { try admit(name, control: control, bulk: bulk) }
+    try Self.write(allowed, to: Self.allowedPath(folder))
+    try Self.write(StoredPair(keys), to: Self.coordinatorPath(folder))
   }
 
   /// Adds a key and an access file for `name`. In an existing file only the endpoints are updated.

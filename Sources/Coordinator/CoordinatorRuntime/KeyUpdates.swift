@@ -1,7 +1,7 @@
 import ComdCoordinatorCore
+import ComdWire
 import Foundation
 import Logging
-import ComdTransport
 
 /// Applies changes of the cluster's keys to a running coordinator: new workers may connect, and
 /// revoked ones are disconnected.

@@ -1,10 +1,9 @@
-public import ComdDomain
-import ComdEndpoints
 import ComdBlobStore
+import ComdClients
 import ComdFormats
-package import Logging
-public import ComdSettings
+package import ComdMessages
 import ComdStore
+package import Logging
 
 /// The models of a run that no worker runs: OpenAI-compatible endpoints, or a human teacher.
 package struct ModelServices: Sendable {
@@ -32,9 +31,9 @@ package struct ModelServices: Sendable {
   /// Reads an image of the run.
   let image: @Sendable (Digest) throws -> [UInt8]
 
-  /// - Throws: `PreparationError` if an API key cannot be read.
+  /// - Throws: `ServiceError` if an API key cannot be read.
   init(
-    _ settings: RunSettings, budget: Budget, humanTeacher: (any Backend)? = nil, log: Logger,
+    _ settings: ServiceSettings, budget: Budget, humanTeacher: (any Backend)? = nil, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     self.image = image
@@ -65,7 +64,7 @@ package struct ModelServices: Sendable {
         services.append(
           Service(role: role, model: endpoint.digest, client: client, backends: backends))
       } catch {
-        throw PreparationError.model(path: "models.\(role.rawValue)", what: "\(error)")
+        throw ServiceError(role: role, what: "\(error)")
       }
     }
   }
@@ -85,9 +84,9 @@ package struct ModelServices: Sendable {
 
   /// Checks each endpoint with a one-token request, before the run incurs other costs.
   ///
-  /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does
+  /// - Throws: `ServiceError` if an endpoint rejects all requests with these settings, or does
   ///   not report the usage that `budget` needs. An unresponsive one may still be starting.
-  package func check(_ settings: RunSettings, _ log: Logger) async throws {
+  package func check(_ settings: ServiceSettings, _ log: Logger) async throws {
     for service in services where service.client != nil {
       let name = "the \(service.role.rawValue)'s endpoint"
       switch try await firstReply(of: service, log) {
@@ -99,32 +98,32 @@ package struct ModelServices: Sendable {
       case .busy, .unusable, .incomplete: continue
       case .trouble(let reason), .away(let reason):
         log.warning("\(name) is not responding yet: \(reason)")
-      case .denied(let reason), .refused(let reason, _):
-        throw PreparationError.model(path: "models.\(service.role.rawValue)", what: reason)
+      case .denied(let reason), .unpaid(let reason), .refused(let reason, _):
+        throw ServiceError(role: service.role, what: reason)
       }
     }
   }
 
   /// Sends each endpoint one of the run's images: servers are often started without a vision tower.
   ///
-  /// - Throws: `PreparationError` if an endpoint accepts only text.
+  /// - Throws: `ServiceError` if an endpoint accepts only text.
   package func check(showing digest: Digest) async throws {
     let image = InputImage(name: digest.hex, digest: digest) { try self.image(digest) }
     for service in services where service.client != nil {
       func failure() async throws -> String? {
         switch try await service.check(showing: image) {
         case .refused(let reason, _), .trouble(let reason): reason
-        case .answer, .unusable, .incomplete, .busy, .away, .denied: nil
+        case .answer, .unusable, .incomplete, .busy, .away, .denied, .unpaid: nil
         }
       }
       // Any request may fail once.
       guard try await failure() != nil, let reason = try await failure() else { continue }
       switch try await service.check() {
       case .answer, .unusable, .incomplete:
-        throw PreparationError.model(
-          path: "models.\(service.role.rawValue)",
+        throw ServiceError(
+          role: service.role,
           what: "the endpoint accepts text but fails on requests with an image: \(reason)")
-      case .refused, .busy, .trouble, .away, .denied: continue
+      case .refused, .busy, .trouble, .away, .denied, .unpaid: continue
       }
     }
   }
@@ -139,20 +138,16 @@ package struct ModelServices: Sendable {
     let reply = try await service.check()
     switch reply {
     // Any request may fail once.
-    case .denied, .refused: return try await service.check()
+    case .denied, .unpaid, .refused: return try await service.check()
     case .answer, .unusable, .incomplete, .busy, .trouble, .away: return reply
     }
   }
 }
 
-extension EndpointSettings {
-  /// Identifies the model in result addresses. Independent of the endpoint's URL.
-  public var digest: Digest {
-    var text = "comd-endpoint-2\n\(model)\n\(options)\n\(imageSide ?? 0)"
-    // The standard mapping adds nothing, so that answers from earlier versions are still found.
-    if pixelMapping != .standard {
-      text += "\n\(pixelMapping.range)\n\(pixelMapping.alpha.rawValue)"
-    }
-    return Digest(hashing: text.utf8)
-  }
+/// The settings of an endpoint cannot work.
+package struct ServiceError: Error, CustomStringConvertible {
+  let role: ModelRole
+  let what: String
+
+  package var description: String { "models.\(role.rawValue): \(what)" }
 }

@@ -1,5 +1,5 @@
 package import ComdCoordinatorCore
-import ComdLocks
+import ComdPlatform
 
 /// The current step, updated by the reading code and shown by `comd status` and the progress line.
 package final class PreparationProgress: Sendable {

@@ -1,10 +1,10 @@
 import ComdCoordinatorCore
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdStore
+import ComdWire
 import Foundation
 import Logging
-import ComdStore
-import ComdWireFormat
 
 /// Appends committed training steps and evaluation scores to a TensorBoard event file.
 ///

@@ -1,8 +1,7 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
+import ComdWire
 import Logging
-import ComdTransport
-import ComdWireFormat
 
 /// Which worker is on which connection of the control socket. Decodes and checks their messages.
 struct WorkerConnections {

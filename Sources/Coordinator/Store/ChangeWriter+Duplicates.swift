@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // A job has one accepted result, which is in `results`. The table `duplicates` has the others:
 // those that arrive later, and those that wait for a second worker to confirm them. An equal

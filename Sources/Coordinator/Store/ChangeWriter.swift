@@ -1,5 +1,5 @@
-import ComdWireFormat
-import ComdDomain
+import ComdMessages
+import ComdWire
 
 /// Writes changes within one transaction. Writes are idempotent.
 struct ChangeWriter {

@@ -1,11 +1,11 @@
-import ComdDomain
+import ComdMessages
 import Foundation
 
 // How domain values are stored in columns. The codes are part of the schema: add new ones, but
 // never change existing ones.
 
 /// The column `state` of `job_states`. `JobTransition` and `Exclusion` change it.
-enum JobStateCode: Int {
+package enum JobStateCode: Int {
   case open = 0
   case leased, done, quarantined
   /// The job is no longer needed, a limit has declined it, a restart has ended its quarantine, or
@@ -14,36 +14,36 @@ enum JobStateCode: Int {
 }
 
 /// The column `outcome` of `attempts`, which is NULL until the attempt has ended.
-enum OutcomeCode: Int, SQLValue {
+package enum OutcomeCode: Int, SQLValue {
   case success = 1
   case failure
 
-  var stored: StoredValue { rawValue.stored }
+  package var stored: StoredValue { rawValue.stored }
 }
 
 /// The column `comparison` of `duplicates`: how a further result compares with the accepted one.
-enum ComparisonCode: Int, SQLValue {
+package enum ComparisonCode: Int, SQLValue {
   case different = 0
   case equal
   /// The job has no accepted result yet.
   case pending
 
-  var stored: StoredValue { rawValue.stored }
+  package var stored: StoredValue { rawValue.stored }
 }
 
 // SQL names a code as in `state IN (\(code: .open, .leased))`. That puts its number into the text,
 // which a partial index needs: SQLite does not use one for a bound parameter without preparing the
 // statement again.
 extension DefaultStringInterpolation {
-  mutating func appendInterpolation(code states: JobStateCode...) {
+  package mutating func appendInterpolation(code states: JobStateCode...) {
     appendLiteral(states.map { String($0.rawValue) }.joined(separator: ", "))
   }
 
-  mutating func appendInterpolation(code outcome: OutcomeCode) {
+  package mutating func appendInterpolation(code outcome: OutcomeCode) {
     appendInterpolation(outcome.rawValue)
   }
 
-  mutating func appendInterpolation(code comparison: ComparisonCode) {
+  package mutating func appendInterpolation(code comparison: ComparisonCode) {
     appendInterpolation(comparison.rawValue)
   }
 }
@@ -88,5 +88,5 @@ extension [Int32] {
 
 extension Date {
   /// Milliseconds since 1970.
-  var milliseconds: Int64 { Int64((timeIntervalSince1970 * 1000).rounded()) }
+  package var milliseconds: Int64 { Int64((timeIntervalSince1970 * 1000).rounded()) }
 }

@@ -1,11 +1,11 @@
 import CComdSQLite
-import ComdDomain
+import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdLocks
 
 /// A connection to SQLite, which is closed with the last reference to it. A transaction belongs to
 /// the connection, so `RunStore` gives each to one caller at a time.
-@safe final class Database: Sendable {
+@safe package final class Database: Sendable {
   let path: String
   /// SQLite serializes the calls.
   private nonisolated(unsafe) let connection: OpaquePointer?
@@ -14,14 +14,16 @@ import ComdLocks
   /// Bounded, because dashboard searches keep producing new SQL.
   private static let idleMax = 200
 
-  /// - Parameter isImmutable: reads the file as it is, without locks and without the WAL.
-  init(_ path: String, isReadOnly: Bool = false, isImmutable: Bool = false) throws {
+  /// - Parameters:
+  ///   - path: empty for a temporary database.
+  ///   - parameter: one of SQLite's URI parameters, such as `immutable=1`.
+  init(_ path: String, isReadOnly: Bool = false, parameter: String? = nil) throws {
     self.path = path
     var opened: OpaquePointer?
     let access = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
     // A name that begins with `file:` would be read as a URI.
-    var name = path.hasPrefix("/") ? path : "./" + path
-    if isImmutable { name = URL(filePath: path).absoluteString + "?immutable=1" }
+    var name = path.hasPrefix("/") || path.isEmpty ? path : "./" + path
+    if let parameter { name = URL(filePath: path).absoluteString + "?" + parameter }
     let status = unsafe sqlite3_open_v2(
       name, &opened, access | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX, nil)
     unsafe connection = opened
@@ -32,30 +34,33 @@ import ComdLocks
     try execute("PRAGMA cache_size = -65536")
   }
 
+  /// A database whose file has no name, so that not even a kill leaves it behind.
+  static func temporary() throws -> Database { try Database("") }
+
   deinit {
     idle.withLock { $0 = [:] }
     unsafe sqlite3_close_v2(connection)
   }
 
-  var lastInsertedRowID: Int64 { unsafe sqlite3_last_insert_rowid(connection) }
+  package var lastInsertedRowID: Int64 { unsafe sqlite3_last_insert_rowid(connection) }
 
   /// How many rows this connection has inserted, changed or deleted.
   var totalChanges: Int { Int(unsafe sqlite3_total_changes(connection)) }
 
   /// Runs any number of statements.
-  func execute(_ sql: String) throws {
+  package func execute(_ sql: String) throws {
     try check(unsafe sqlite3_exec(connection, sql, nil, nil, nil))
   }
 
   /// Runs one statement; returns how many rows it changed.
   @discardableResult
-  func run(_ sql: String, _ values: SQLValues = []) throws -> Int {
+  package func run(_ sql: String, _ values: SQLValues = []) throws -> Int {
     _ = try rows(sql, values) { _ in }
     return Int(unsafe sqlite3_changes(connection))
   }
 
   /// Runs a query and maps each row with `read`.
-  func rows<Value>(
+  package func rows<Value>(
     _ sql: String, _ values: SQLValues = [], _ read: (Fields) throws -> Value
   ) throws -> [Value] {
     let statement = try idle.withLock { $0.removeValue(forKey: sql) } ?? prepare(sql)
@@ -76,12 +81,12 @@ import ComdLocks
   }
 
   /// The count that a query returns; 0 if it returns none.
-  func count(_ sql: String, _ values: SQLValues = []) throws -> Int {
+  package func count(_ sql: String, _ values: SQLValues = []) throws -> Int {
     try rows(sql, values) { try $0.optionalInteger(0, in: .counters) ?? 0 }.first ?? 0
   }
 
   /// Runs `body` in one atomic transaction.
-  func transaction<Value>(
+  package func transaction<Value>(
     _ begin: String = "BEGIN IMMEDIATE", _ body: () throws -> Value
   ) throws -> Value {
     try run(begin)
@@ -92,12 +97,11 @@ import ComdLocks
     return value
   }
 
-  /// Copies all pages to a new file in one step, because SQLite restarts an incremental backup
-  /// whenever a coordinator writes.
-  func copy(to path: String) throws {
-    let target = try Database(path)
+  /// Copies all pages to an empty database in one step, because SQLite restarts an incremental
+  /// backup whenever a coordinator writes.
+  func copy(to target: Database) throws {
     guard let backup = unsafe sqlite3_backup_init(target.connection, "main", connection, "main")
-    else { throw StoreError.io(path: path, reason: "SQLite cannot begin a copy") }
+    else { throw StoreError.io(path: target.path, reason: "SQLite cannot begin a copy") }
     let status = unsafe sqlite3_backup_step(backup, -1)
     try target.check(unsafe sqlite3_backup_finish(backup))
     try check(status)
@@ -143,7 +147,7 @@ struct DatabaseError: Error {
   }
 }
 
-enum StoredValue {
+package enum StoredValue {
   case integer(Int64)
   case real(Double)
   case text(String)
@@ -151,17 +155,17 @@ enum StoredValue {
 }
 
 /// A value that can be bound to a `?` in a statement.
-protocol SQLValue { var stored: StoredValue { get } }
-typealias SQLValues = [(any SQLValue)?]
+package protocol SQLValue { var stored: StoredValue { get } }
+package typealias SQLValues = [(any SQLValue)?]
 
-extension Int: SQLValue { var stored: StoredValue { .integer(Int64(self)) } }
-extension Int64: SQLValue { var stored: StoredValue { .integer(self) } }
-extension UInt64: SQLValue { var stored: StoredValue { .integer(Int64(bitPattern: self)) } }
-extension Bool: SQLValue { var stored: StoredValue { .integer(self ? 1 : 0) } }
-extension Double: SQLValue { var stored: StoredValue { .real(self) } }
-extension [UInt8]: SQLValue { var stored: StoredValue { .blob(self) } }
-extension Digest: SQLValue { var stored: StoredValue { .blob(bytes) } }
+extension Int: SQLValue { package var stored: StoredValue { .integer(Int64(self)) } }
+extension Int64: SQLValue { package var stored: StoredValue { .integer(self) } }
+extension UInt64: SQLValue { package var stored: StoredValue { .integer(Int64(bitPattern: self)) } }
+extension Bool: SQLValue { package var stored: StoredValue { .integer(self ? 1 : 0) } }
+extension Double: SQLValue { package var stored: StoredValue { .real(self) } }
+extension [UInt8]: SQLValue { package var stored: StoredValue { .blob(self) } }
+extension Digest: SQLValue { package var stored: StoredValue { .blob(bytes) } }
 extension String: SQLValue {
   /// SQLite's text ends at U+0000, so text that contains it becomes a blob.
-  var stored: StoredValue { utf8.contains(0) ? .blob(Array(utf8)) : .text(self) }
+  package var stored: StoredValue { utf8.contains(0) ? .blob(Array(utf8)) : .text(self) }
 }

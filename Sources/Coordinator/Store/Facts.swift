@@ -1,5 +1,5 @@
 import ComdBlobStore
-import ComdDomain
+import ComdMessages
 import Foundation
 
 // A fact is a text that a run stores under a key, such as the digest of a setting or the outcome of
@@ -59,18 +59,22 @@ private func json(_ value: some Encodable) throws -> Data {
 }
 
 extension Database {
-  func fact(_ key: String) throws -> String? {
+  package func fact(_ key: String) throws -> String? {
     try rows("SELECT value FROM facts WHERE key = ?", [key]) { try $0.text(0) }.first
   }
 
-  func setFact(_ key: String, _ text: String) throws {
+  package func setFact(_ key: String, _ text: String) throws {
     // Each start sets some facts again, which then needs no sync.
     try run(
       "INSERT INTO facts VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2 WHERE value <> ?2",
       [key, text])
   }
 
-  func value<Value: Decodable>(_ key: String) throws -> Value? {
+  package func setValue(_ key: String, _ value: some Encodable) throws {
+    try setFact(key, String(decoding: json(value), as: UTF8.self))
+  }
+
+  package func value<Value: Decodable>(_ key: String) throws -> Value? {
     guard let text = try fact(key) else { return nil }
     do {
       return .some(try JSONDecoder().decode(Value.self, from: Data(text.utf8)))

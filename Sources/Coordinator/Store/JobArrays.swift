@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The latest job that a recipe has submitted under a label.
 public struct StoredJob: Hashable, Sendable {
@@ -85,7 +85,7 @@ extension RunStore {
 }
 
 /// `CROSS JOIN` makes SQLite start from the index of the labels.
-let jobsWithResults =
+package let jobsWithResults =
   "jobs j CROSS JOIN job_states s ON s.job = j.id CROSS JOIN results r ON r.id = s.result"
 
 private func storedJob(_ fields: Fields) throws -> StoredJob {
@@ -100,7 +100,7 @@ private func storedJob(_ fields: Fields) throws -> StoredJob {
 }
 
 extension Database {
-  func result(of label: JobLabel) throws -> GenerationResult? {
+  package func result(of label: JobLabel) throws -> GenerationResult? {
     try rows(Self.resultOfLabel, [label.array.name, label.index]) { try $0.result(from: 0) }.first
   }
 
@@ -110,7 +110,7 @@ extension Database {
     """
 
   /// The number of an array's jobs, apart from discarded ones.
-  func jobCount(of array: JobArray, upToIndex last: Int = .max) throws -> Int {
+  package func jobCount(of array: JobArray, upToIndex last: Int = .max) throws -> Int {
     try count(
       """
       SELECT count(DISTINCT j.item) FROM jobs j CROSS JOIN job_states s ON s.job = j.id

@@ -1,7 +1,7 @@
 import ComdBlobStore
-public import ComdDomain
+public import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdLocks
 
 /// Keeps answers and what they cost, so that an answer that has arrived is not paid for again.
 ///
@@ -69,9 +69,8 @@ public struct Ledger: Sendable {
   /// A run's database has this table among its own.
   private static let factsTable = "CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL);"
 
-  /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
+  /// SQLite's `application_id` ("cmdl") of a ledger's own file.
   private static let applicationID = 0x636d_646c
-  private static let formatVersion = 3
 
   private enum Storage {
     case run(RunStore)
@@ -91,7 +90,7 @@ public struct Ledger: Sendable {
     storage = .run(store)
   }
 
-  /// Opens or creates a ledger that belongs to no run. Only its owner can read a new one.
+  /// Opens, migrates or creates a ledger of no run. Only its owner can read a new one.
   ///
   /// - Throws: also if the file has other content, which is left as it is.
   public init(file path: String) throws(StoreError) {
@@ -113,15 +112,13 @@ public struct Ledger: Sendable {
         if try db.count("SELECT count(*) FROM sqlite_master") == 0 {
           try db.execute(
             Self.tables + Self.factsTable + "PRAGMA application_id = \(Self.applicationID);"
-              + "PRAGMA user_version = \(Self.formatVersion)")
+              + "PRAGMA user_version = \(DatabaseFormat.ledger.version)")
         }
         guard try db.count("PRAGMA application_id") == Self.applicationID else {
           throw BlobError.taken(path: path)
         }
-        guard try db.count("PRAGMA user_version") == Self.formatVersion else {
-          throw StoreError.io(path: path, reason: "another version of comd has written it; move it")
-        }
       }
+      try DatabaseFormat.ledger.migrate(db, named: path)
       return db
     }
     self.path = path

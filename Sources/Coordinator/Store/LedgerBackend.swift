@@ -1,7 +1,6 @@
 import ComdBlobStore
-public import ComdDomain
-import ComdExecutors
-import ComdLocks
+public import ComdMessages
+import ComdPlatform
 
 /// A backend that is asked only for the answers that a ledger does not have.
 ///
@@ -158,7 +157,7 @@ extension LedgerBackend {
       self.address = address
     }
 
-    /// Whether a request has been settled, which that of a local model never is.
+    /// Whether a request has been counted, which that of a local model never is.
     var isBilled: Bool { state.withLock { $0.isBilled } }
 
     /// Adds a caller.
@@ -204,7 +203,7 @@ extension LedgerBackend {
     func settle(_ usage: TokenUsage) {
       state.withLock { state in
         state.requestsInFlight -= 1
-        state.isBilled = true
+        if usage.requests > 0 { state.isBilled = true }
       }
       owner.queue.append(.settle(address, usage))
     }

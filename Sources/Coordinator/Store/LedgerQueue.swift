@@ -1,5 +1,5 @@
-import ComdDomain
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 
 /// Collects a role's entries for a ledger, so that all that arrive during one write share the next
 /// one, and its fsync (group commit).

@@ -1,6 +1,6 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import Foundation
 
 extension RunStore {
   /// Removes the large checkpoints that no restart needs: all those of finished training runs, and
@@ -33,17 +33,16 @@ private func oldStates(_ db: Database) throws -> Set<Digest> {
   return Set(all.map(\.state)).subtracting(all.filter(\.isKept).map(\.state))
 }
 
-/// A file lock on a run's blobs: shared while copying the run, exclusive while removing blobs. The
+/// A lock on a run's `blobs`: shared while copying the run, exclusive while removing blobs. The
 /// kernel releases it when the process ends.
 final class CopyLock {
-  static let name = "copying"
   private let descriptor: Int32
 
-  /// Nil if another process holds the lock, or the folder is not writable.
+  /// Nil if another process holds the lock, or the run has no blobs.
   ///
   /// - Parameter alone: exclusive, without waiting; otherwise shared, waiting if necessary.
   init?(folder: String, alone: Bool) {
-    descriptor = open(folder + "/" + Self.name, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+    descriptor = open(folder + "/blobs", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     // `deinit` runs after a failure too.
     guard flock(descriptor, alone ? LOCK_EX | LOCK_NB : LOCK_SH) == 0 else { return nil }
   }

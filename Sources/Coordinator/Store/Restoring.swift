@@ -1,4 +1,4 @@
-import ComdDomain
+package import ComdMessages
 
 /// Reads a run from one snapshot of the database.
 extension Database {
@@ -20,7 +20,7 @@ extension Database {
     ) { try $0.text(0) }
   }
 
-  func phase() throws -> RunPhase {
+  package func phase() throws -> RunPhase {
     let stored = try rows("SELECT phase, iteration FROM run") { fields in
       RunPhase(try fields.text(0), iteration: try fields.optionalInteger(1, in: .iterations))
     }

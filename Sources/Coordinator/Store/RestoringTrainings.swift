@@ -1,12 +1,12 @@
-import ComdDomain
-import ComdWireFormat
+package import ComdMessages
+import ComdWire
 
 // A rollback does not delete steps: they are overwritten as training passes them again. The steps
 // that still count are those whose attempt is higher than the training run's `rollback_attempt`.
 
 extension Database {
   /// The training runs that have begun, in order.
-  func trainings() throws -> [RestoredTraining] {
+  package func trainings() throws -> [RestoredTraining] {
     let names = try rows("SELECT DISTINCT name FROM workers WHERE joined IS NOT NULL") {
       try $0.text(0)
     }

@@ -1,4 +1,4 @@
-import ComdDomain
+package import ComdMessages
 
 /// The columns of a result, in `results` and in `duplicates`.
 let resultColumns = "stop, prompt_tokens, text, tokens, probabilities"
@@ -30,13 +30,23 @@ extension JobOutcome {
 /// The column `probabilities`: three lists of big-endian f32, each after its count, then a
 /// checksum of the features if there are any, then the two scores in hundredths if there are any.
 /// It is NULL if all are unknown.
-struct StoredProbabilities {
+package struct StoredProbabilities {
   var logprobs: [Float] = []
   var choiceLogprobs: [Float] = []
   var features: [Float] = []
   var scores: JudgeScores?
 
-  var bytes: [UInt8]? {
+  package init(
+    logprobs: [Float] = [], choiceLogprobs: [Float] = [], features: [Float] = [],
+    scores: JudgeScores? = nil
+  ) {
+    self.logprobs = logprobs
+    self.choiceLogprobs = choiceLogprobs
+    self.features = features
+    self.scores = scores
+  }
+
+  package var bytes: [UInt8]? {
     if logprobs.isEmpty, choiceLogprobs.isEmpty, features.isEmpty, scores == nil { return nil }
     var writer = ByteWriter()
     for list in [logprobs, choiceLogprobs, features] {
@@ -76,8 +86,7 @@ extension StoredProbabilities {
     try self.init(
       logprobs: list(in: .logprobs), choiceLogprobs: list(in: .logprobs),
       features: list(in: .features))
-    // A run of comd 3.0 may have imported features without a checksum.
-    if !features.isEmpty, !reader.isAtEnd, try reader.bigEndian(8) != featureChecksum {
+    if !features.isEmpty, try reader.bigEndian(8) != featureChecksum {
       throw MalformedBytes("the features do not match their checksum")
     }
     if reader.isAtEnd { return }

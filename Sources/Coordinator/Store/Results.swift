@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 extension RunStore {
   /// The result of a job, if it has one.

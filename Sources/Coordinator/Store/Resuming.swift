@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 // What a coordinator takes from the jobs of its earlier starts, besides `restore`.
 extension RunStore {
@@ -49,13 +49,15 @@ extension RunStore {
     }
   }
 
-  /// The latest requests to a role that have a result, the newest first.
+  /// The latest requests to a role that have a result, the newest first. A job that a migration
+  /// has made from a result alone has no request.
   public func latestAnswers(of role: ModelRole, count: Int) throws(StoreError)
     -> [(request: JobRequest, result: GenerationResult)]
   {
     let sql = """
       SELECT j.request, \(resultColumns) FROM \(jobsWithResults)
-      WHERE j.role = ? AND s.state = \(code: .done) ORDER BY j.id DESC LIMIT ?
+      WHERE j.role = ? AND s.state = \(code: .done) AND length(j.request) > 0
+      ORDER BY j.id DESC LIMIT ?
       """
     return try read { db in
       try db.rows(sql, [role.rawValue, count]) { fields in

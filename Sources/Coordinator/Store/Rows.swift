@@ -1,33 +1,33 @@
-import ComdDomain
-import Foundation
 import CComdSQLite
+package import ComdMessages
+package import Foundation
 
 /// A row whose values are read by position. An invalid value throws an error instead of crashing.
 ///
 /// Values are read directly from SQLite's memory: restoring a run with a million jobs reads ten
 /// million values, so copying each through `Data` would be slow.
 @safe
-struct Fields {
+package struct Fields {
   /// The statement whose current row this is.
   let statement: OpaquePointer
 
-  func text(_ index: Int) throws(StoreError) -> String {
+  package func text(_ index: Int) throws(StoreError) -> String {
     guard let text = try optionalText(index) else { throw damaged(index) }
     return text
   }
 
-  func optionalText(_ index: Int) throws(StoreError) -> String? {
+  package func optionalText(_ index: Int) throws(StoreError) -> String? {
     guard let bytes = unsafe bytes(index) else { return nil }
     guard let text = unsafe String(validating: bytes, as: UTF8.self) else { throw damaged(index) }
     return text
   }
 
-  func isNull(_ index: Int) -> Bool {
+  package func isNull(_ index: Int) -> Bool {
     unsafe sqlite3_column_type(statement, CInt(index)) == SQLITE_NULL
   }
 
   /// An integer within a range. The range has no default, so that every caller states its bounds.
-  func integer(_ index: Int, in range: ClosedRange<Int>) throws(StoreError) -> Int {
+  package func integer(_ index: Int, in range: ClosedRange<Int>) throws(StoreError) -> Int {
     let value = Int(try bits(index))
     guard range.contains(value) else { throw damaged(index) }
     return value
@@ -44,16 +44,16 @@ struct Fields {
   }
 
   /// A column with milliseconds since 1970.
-  func date(_ index: Int) throws(StoreError) -> Date {
+  package func date(_ index: Int) throws(StoreError) -> Date {
     Date(timeIntervalSince1970: try seconds(index))
   }
 
   /// The ID of an instruction, a job or an event.
-  func ordinal(_ index: Int) throws(StoreError) -> Int64 {
+  package func ordinal(_ index: Int) throws(StoreError) -> Int64 {
     Int64(try integer(index, in: .ordinals))
   }
 
-  func flag(_ index: Int) throws(StoreError) -> Bool { try bits(index) != 0 }
+  package func flag(_ index: Int) throws(StoreError) -> Bool { try bits(index) != 0 }
 
   /// A random number or a seed: any 64 bits.
   func word(_ index: Int) throws(StoreError) -> UInt64 { UInt64(bitPattern: try bits(index)) }
@@ -65,14 +65,14 @@ struct Fields {
     return unsafe sqlite3_column_int64(statement, CInt(index))
   }
 
-  func real(_ index: Int) throws(StoreError) -> Double {
+  package func real(_ index: Int) throws(StoreError) -> Double {
     switch unsafe sqlite3_column_type(statement, CInt(index)) {
     case SQLITE_FLOAT, SQLITE_INTEGER: return unsafe sqlite3_column_double(statement, CInt(index))
     default: throw damaged(index)
     }
   }
 
-  func digest(_ index: Int) throws(StoreError) -> Digest {
+  package func digest(_ index: Int) throws(StoreError) -> Digest {
     guard let digest = try optionalDigest(index) else { throw damaged(index) }
     return digest
   }
@@ -84,7 +84,7 @@ struct Fields {
   }
 
   /// Decodes concatenated digests.
-  func digests(_ index: Int) throws(StoreError) -> [Digest] {
+  package func digests(_ index: Int) throws(StoreError) -> [Digest] {
     guard let bytes = unsafe bytes(index) else { return [] }
     guard bytes.count > 0, bytes.count % 32 == 0 else { throw damaged(index) }
     return stride(from: 0, to: bytes.count, by: 32).compactMap { start in
@@ -92,7 +92,7 @@ struct Fields {
     }
   }
 
-  func data(_ index: Int) throws(StoreError) -> [UInt8] {
+  package func data(_ index: Int) throws(StoreError) -> [UInt8] {
     guard let bytes = unsafe bytes(index) else { throw damaged(index) }
     return unsafe Array(bytes)
   }
@@ -108,7 +108,8 @@ struct Fields {
   }
 
   /// A blob in one of this program's formats.
-  func decoded<Value>(_ index: Int, _ decode: ([UInt8]) throws -> Value) throws(StoreError) -> Value
+  package func decoded<Value>(_ index: Int, _ decode: ([UInt8]) throws -> Value) throws(StoreError)
+    -> Value
   {
     guard let value = try? decode(data(index)) else { throw damaged(index) }
     return value
@@ -119,6 +120,21 @@ struct Fields {
       throw damaged(index)
     }
     return stop
+  }
+
+  /// The row's values as they are, for a copy.
+  func values() throws(StoreError) -> SQLValues {
+    var values: SQLValues = []
+    for index in 0..<Int(unsafe sqlite3_column_count(statement)) {
+      switch unsafe sqlite3_column_type(statement, CInt(index)) {
+      case SQLITE_NULL: values.append(nil)
+      case SQLITE_INTEGER: values.append(try bits(index))
+      case SQLITE_FLOAT: values.append(try real(index))
+      case SQLITE_TEXT where (try? text(index)) != nil: values.append(try text(index))
+      default: values.append(try data(index))
+      }
+    }
+    return values
   }
 
   func damaged(_ index: Int) -> StoreError {

@@ -10,15 +10,15 @@ extension RunStore {
   /// - Parameters:
   ///   - target: must not exist; appears once the copy is complete and durable.
   ///   - onProgress: called with the number of files copied and their total.
-  public static func backup(
-    of folder: String, to target: String, onProgress: (Int, Int) -> Void = { _, _ in }
+  package static func backup(
+    of folder: String, to target: String, format: DatabaseFormat,
+    onProgress: (Int, Int) -> Void = { _, _ in }
   ) throws(StoreError) {
     let files = FileManager.default
     guard files.fileExists(atPath: folder + "/run.sqlite") else {
       throw .io(path: folder, reason: "there is no run in it")
     }
-    try checkFolder(folder)
-    // If the folder is not writable there is no lock, but then nothing can be removed either.
+    try checkFolder(folder, format: format)
     let lock = CopyLock(folder: folder, alone: false)
     defer { withExtendedLifetime(lock) {} }
     // The user has to remove an interrupted copy: it is indistinguishable from a folder of their
@@ -31,7 +31,9 @@ extension RunStore {
     // Does nothing once the folder has its final name.
     defer { try? files.removeItem(atPath: partial) }
     try naming(folder + "/run.sqlite") {
-      try Database(folder + "/run.sqlite", isReadOnly: true).copy(to: partial + "/run.sqlite")
+      try Database.reading(folder + "/run.sqlite") {
+        try $0.copy(to: Database(partial + "/run.sqlite"))
+      }
     }
     try naming(target) {
       let names = try files.subpathsOfDirectory(atPath: folder).filter(isKept).sorted()

@@ -11,11 +11,12 @@ enum RunEntries {
   private static let results = [
     "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json", "report.html",
     "dashboard.json", "student", "students", "tensorboard", "coordinator.log", "coordinator.log.1",
+    "trained-images",
   ]
 
   /// What belongs to running processes.
   private static let transient = [
-    "run.sqlite-wal", "run.sqlite-shm", CopyLock.name, "coordinator.json", "pids.json", "workers",
+    "run.sqlite-wal", "run.sqlite-shm", "coordinator.json", "pids.json", "workers",
     "student.new",
   ]
 
@@ -28,10 +29,12 @@ enum RunEntries {
   private static let ofOtherCommands = [
     "keys", "cluster.yaml", "questions.json", "schema-*", "label", "review.csv",
     "review-labels.jsonl",
+    // Those of 3.0, which a migration reads.
+    "review.json", "recent-answers.json",
   ]
 
   private static let remaining = [
-    "run.sqlite", "run.sqlite-journal", "lock", "model.new", "preview.html",
+    "run.sqlite", "run.sqlite-journal", "run.sqlite.v*.bak*", "lock", "model.new", "preview.html",
   ]
 
   /// Patterns for the folders whose entries are not checked.

@@ -1,7 +1,7 @@
-public import ComdDomain
-public import Foundation
 public import ComdBlobStore
-import ComdLocks
+public import ComdMessages
+import ComdPlatform
+public import Foundation
 
 /// The durable state of a run: everything in its folder that must survive a power failure.
 ///
@@ -14,8 +14,13 @@ public final class RunStore: Sendable {
   public let blobs: BlobFolder
   public let uploads: Uploads
   let path: String
+  private let format: DatabaseFormat
+  /// The copy of the database that was made before opening has migrated it; nil if it has not.
+  public let backupBeforeMigration: String?
   /// Nil if the store is closed or read-only.
   private let writer: Mutex<Database?>
+  /// Nil unless the store is read-only.
+  private let readOnly: ReadOnlyDatabase?
   /// Idle read connections; nil if the store is closed.
   private let readers = Mutex<[Database]?>([])
   private let lock: Mutex<FolderLock?>
@@ -23,74 +28,63 @@ public final class RunStore: Sendable {
   /// Row IDs of workers whose rows are committed.
   private let workers = Mutex<[WorkerID: Int64]>([:])
 
-  /// Opens or creates the folder.
+  /// Opens or creates the folder. A run of an earlier version is migrated.
   ///
   /// - Throws: also if the run would overwrite the user's files.
-  public init(folder: String) throws(StoreError) {
+  package init(folder: String, format: DatabaseFormat) throws(StoreError) {
     let path = folder + "/run.sqlite"
-    try Self.checkFolder(folder)
+    try Self.checkFolder(folder, format: format)
     try naming(folder) {
       try claim(folder, marker: "run.sqlite", names: RunEntries.reserved)
     }
     let lock = try holding(folder)
-    writer = Mutex(try openForWriting(path, folder: folder))
+    let opened = try openForWriting(path, folder: folder, format: format)
+    writer = Mutex(opened.db)
+    backupBeforeMigration = opened.backup
+    readOnly = nil
     self.folder = folder
     self.path = path
+    self.format = format
     self.lock = Mutex(lock)
     blobs = try naming(folder) { try BlobFolder(path: folder + "/blobs") }
     uploads = Uploads(into: blobs)
   }
 
-  /// Opens a run read-only and without locking, even while a coordinator is using it.
+  /// Opens a run read-only and without locking, even while a coordinator is using it. No file in
+  /// its folder changes, not even if it is of an earlier version.
   ///
-  /// - Throws: if there is no run, or it has an incompatible schema version.
-  public convenience init(reading folder: String) throws(StoreError) {
-    try self.init(reading: folder, as: .run)
-  }
-
-  /// Opens a run of this version or of comd 3.0 read-only, to reuse what it has computed. Of the
-  /// latter, only the ledger, the facts and `selectedImages` can be read.
-  public convenience init(reusing folder: String) throws(StoreError) {
-    try self.init(reading: folder, as: .source)
-  }
-
-  private init(reading folder: String, as use: Use) throws(StoreError) {
-    try Self.checkFolder(folder, as: use)
+  /// - Throws: if there is no run, or a newer version has written it.
+  package init(reading folder: String, format: DatabaseFormat) throws(StoreError) {
+    let path = folder + "/run.sqlite"
+    try RunEntries.requirePlainFiles(in: folder)
+    readOnly = try naming(path) {
+      let steps = try Database.reading(path) { try $0.migrations(to: format, in: folder) }
+      return try ReadOnlyDatabase(path, needing: steps)
+    }
     self.folder = folder
-    path = folder + "/run.sqlite"
+    self.path = path
+    self.format = format
+    backupBeforeMigration = nil
     writer = Mutex(nil)
     lock = Mutex(nil)
     blobs = BlobFolder(reading: folder + "/blobs")
     uploads = Uploads(into: blobs)
-    _ = try read { try $0.hasSchema(folder: folder, as: use) }
-  }
-
-  /// What a command does with a run's folder.
-  public enum Use: Sendable {
-    /// It resumes or shows the run.
-    case run
-    /// It only reuses the run's results.
-    case source
-
-    fileprivate func allows(_ version: Int) -> Bool {
-      let oldest = self == .source ? importableSchemaVersion : schemaVersion
-      return (oldest...schemaVersion).contains(version)
-    }
   }
 
   /// Checks the files and the format version of the run in a folder, if there is one, without
   /// creating or changing any file. Every command calls it before it touches a run's folder.
   ///
-  /// - Throws: `StoreError.notPlainFile` or `StoreError.otherVersion`.
-  public static func checkFolder(_ folder: String, as use: Use = .run) throws(StoreError) {
+  /// - Returns: whether opening the run for writing will migrate it.
+  /// - Throws: `StoreError.notPlainFile`, `newerFormat` or `unknownFormat`.
+  @discardableResult
+  package static func checkFolder(_ folder: String, format: DatabaseFormat) throws(StoreError)
+    -> Bool
+  {
     try RunEntries.requirePlainFiles(in: folder)
-    // Even a read-only connection would create the WAL's files. Whatever else is wrong with the
-    // database is reported when it is opened.
-    let database = try? Database(folder + "/run.sqlite", isReadOnly: true, isImmutable: true)
-    let version = (try? database?.count("PRAGMA user_version")) ?? 0
-    if version != 0, !use.allows(version) {
-      throw .otherVersion(folder: folder, format: version)
-    }
+    // Whatever else is wrong with the database is reported when it is opened.
+    let version = (try? Database.reading(folder + "/run.sqlite") { try $0.formatVersion() }) ?? 0
+    if version == 0 { return false }
+    return try !format.steps(from: version, of: folder).isEmpty
   }
 
   deinit { close() }
@@ -104,10 +98,11 @@ public final class RunStore: Sendable {
   }
 
   /// Reads one snapshot of the database, concurrently with other readers and the writer.
-  func read<Value>(_ body: (Database) throws -> Value) throws(StoreError) -> Value {
+  package func read<Value>(_ body: (Database) throws -> Value) throws(StoreError) -> Value {
     let (isOpen, idle) = readers.withLock { ($0 != nil, $0?.popLast()) }
     guard isOpen else { throw .io(path: path, reason: "it is closed") }
     return try naming(path) {
+      if let readOnly { return try readOnly.read(body) }
       let db = try idle ?? Database(path, isReadOnly: true)
       defer { readers.withLock { $0?.append(db) } }
       return try db.transaction("BEGIN") { try body(db) }
@@ -116,7 +111,9 @@ public final class RunStore: Sendable {
 
   /// Runs `body` on the single write connection.
   @discardableResult
-  func write<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError) -> Value {
+  package func write<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError)
+    -> Value
+  {
     try naming(path) {
       try writer.withLock { db in
         guard let db else { throw StoreError.io(path: path, reason: "it is not open for writing") }
@@ -184,14 +181,21 @@ public final class RunStore: Sendable {
   /// - Returns: the number of new results.
   /// - Throws: `StoreError.otherKernelSet` if this run already uses another kernel set.
   public func importResults(from other: String) throws(StoreError) -> Int {
-    try Self.checkFolder(other, as: .source)
-    let source = URL(filePath: other + "/run.sqlite")
+    let source = try RunStore(reading: other, format: format)
+    func copy(_ query: String, to table: String, in db: Database) throws {
+      try source.read { theirs in
+        _ = try theirs.rows(query) { fields in
+          let values = try fields.values()
+          let places = values.map { _ in "?" }.joined(separator: ", ")
+          try naming(path) {
+            _ = try db.run("INSERT OR IGNORE INTO \(table) VALUES (\(places))", values)
+          }
+        }
+      }
+    }
     return try write { db in
-      try naming(source.path) {
-        try db.run(
-          "ATTACH DATABASE ? AS other", [source.absoluteString + "?mode=ro"])
-        defer { try? db.execute("DETACH DATABASE other") }
-        if let theirs = try commonKernelSet(db, of: "other") {
+      try db.transaction {
+        if let theirs = try source.read(commonKernelSet) {
           let own = try usedKernelSet(db)
           guard own == nil || own == theirs else {
             throw StoreError.otherKernelSet(folder: other, theirs: theirs, own: own ?? "")
@@ -199,15 +203,16 @@ public final class RunStore: Sendable {
           try db.setFact(kernelSetFact, theirs)
         }
         // New answers have to come from the same models as the imported ones.
-        try db.run(
-          "INSERT OR IGNORE INTO facts SELECT key, value FROM other.facts WHERE key GLOB ?",
-          [Ledger.reportedModelPrefix + "*"])
-        return try db.run(
+        try copy(
+          "SELECT key, value FROM facts WHERE key GLOB '\(Ledger.reportedModelPrefix)*'",
+          to: "facts", in: db)
+        let before = db.totalChanges
+        try copy(
           """
-          INSERT OR IGNORE INTO results (address, at, \(resultColumns))
-          SELECT address, at, \(resultColumns) FROM other.results
-          WHERE \(isInLedger) AND prompt_tokens BETWEEN 0 AND \(UInt32.max)
-          """)
+          SELECT address, at, \(resultColumns) FROM results
+          WHERE prompt_tokens BETWEEN 0 AND \(UInt32.max)
+          """, to: "results (address, at, \(resultColumns))", in: db)
+        return db.totalChanges - before
       }
     }
   }
@@ -256,10 +261,6 @@ public final class RunStore: Sendable {
   }
 }
 
-/// Holds for a row of `results` that can be imported. comd 3.0 kept the rows of a faulty worker's
-/// results, with an address that is too short to be a digest.
-private let isInLedger = "(length(address) = 32)"
-
 extension RunStore {
   /// Has to be called before a run that has not finished writes `student` and `students`.
   public func claimStudentFolders() throws(StoreError) {
@@ -275,49 +276,54 @@ private let kernelSetFact = "kernel_set"
 private func usedKernelSet(_ db: Database) throws -> String? {
   if let imported = try db.fact(kernelSetFact) { return imported }
   let isUsed = try db.count("SELECT EXISTS (SELECT 1 FROM results) OR EXISTS (SELECT 1 FROM steps)")
-  return isUsed == 1 ? try commonKernelSet(db, of: "main") : nil
+  return isUsed == 1 ? try commonKernelSet(db) : nil
 }
 
 /// The most common kernel set among workers; ties go to the earliest.
-///
-/// - Parameter schema: SQLite's name for the database: `main`, or that of an attached one.
-private func commonKernelSet(_ db: Database, of schema: String) throws -> String? {
+private func commonKernelSet(_ db: Database) throws -> String? {
   try db.rows(
     """
-    SELECT kernel_set FROM \(schema).workers WHERE kernel_set IS NOT NULL AND kernel_set != 'none'
+    SELECT kernel_set FROM workers WHERE kernel_set IS NOT NULL AND kernel_set != 'none'
     GROUP BY kernel_set ORDER BY count(DISTINCT name) DESC, min(id) LIMIT 1
     """, []
   ) { try $0.text(0) }.first
 }
 
-private func openForWriting(_ path: String, folder: String) throws(StoreError) -> Database {
+private func openForWriting(_ path: String, folder: String, format: DatabaseFormat)
+  throws(StoreError)
+  -> (db: Database, backup: String?)
+{
   try naming(path) {
     let db = try Database(path)
     try db.execute("PRAGMA synchronous = FULL")
-    // Before WAL mode, so that the version is in the file itself: see `checkFolder`.
-    if try !db.hasSchema(folder: folder) {
-      try db.transaction { try db.execute(tables + "PRAGMA user_version = \(schemaVersion)") }
+    if try db.isNew() {
+      let version = "PRAGMA user_version = \(format.version)"
+      try db.transaction { try db.execute(coordinatorTables + format.recipeTables + version) }
     }
+    let isCurrent = try db.migrations(to: format, in: folder).isEmpty
     guard try db.rows("PRAGMA journal_mode = WAL", [], { try $0.text(0) }) == ["wal"] else {
       throw StoreError.io(path: path, reason: "SQLite cannot use WAL mode here; use a local disk")
     }
+    let backup = isCurrent ? nil : try format.migrate(db, named: folder)
     // Until a run has written its students, a model there is the user's.
     if try db.phase() != .finished, try db.fact(ownsStudentFoldersFact) == nil {
       try requireFree(folder, ["student", "students"])
     }
-    return db
+    return (db, backup)
   }
 }
 
 extension Database {
-  /// False for a new database.
-  /// - Throws: if the database belongs to another program or version.
-  fileprivate func hasSchema(folder: String, as use: RunStore.Use = .run) throws -> Bool {
-    let names = try rows("SELECT name FROM sqlite_master") { try $0.text(0) }
-    if names.isEmpty { return false }
-    guard names.contains("facts") else { throw BlobError.taken(path: path) }
-    let version = try count("PRAGMA user_version")
-    if use.allows(version) { return true }
-    throw StoreError.otherVersion(folder: folder, format: version)
+  fileprivate func isNew() throws -> Bool { try count("SELECT count(*) FROM sqlite_master") == 0 }
+
+  /// The steps to the present format.
+  ///
+  /// - Throws: if the database belongs to another program, or has a format that none starts at.
+  fileprivate func migrations(to format: DatabaseFormat, in folder: String) throws -> [Migration] {
+    if try isNew() { return [] }
+    guard try count("SELECT 1 FROM sqlite_master WHERE name = 'facts'") == 1 else {
+      throw BlobError.taken(path: path)
+    }
+    return try format.steps(from: formatVersion(), of: folder)
   }
 }

@@ -1,16 +1,4 @@
-import ComdDomain
-
-/// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
-/// facts and the blobs that they name: increment it whenever one of them changes. A run of another
-/// version is never modified.
-let schemaVersion = 28
-
-/// The format version of comd 3.0. A new run can import the results of such a run, because the
-/// tables `results`, `facts`, `workers` and `training_images` have kept the columns that it reads.
-let importableSchemaVersion = 24
-
-/// Position bias: how much an instruction's scores depend on the order of the answers.
-let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
+import ComdMessages
 
 /// - `jobs` holds the large, constant part of a job, `job_states` the small, changing part, so that
 ///   a commit rewrites few pages.
@@ -18,11 +6,14 @@ let disagreement = "abs(first_teacher - first_student - second_teacher + second_
 /// - A job's `state` is a `JobStateCode`.
 /// - In `run`, `phase_start` is the first job of the phase, and `last_used_job` the last job whose
 ///   result the recipe may have read.
-/// - For `probabilities` see `StoredProbabilities`, for `credits` `EvaluationScore.credits`.
+/// - For `probabilities` see `StoredProbabilities`.
 /// - An attempt's `outcome` is an `OutcomeCode`, and a duplicate's `comparison` a `ComparisonCode`.
 /// - `workers` has a row for each process. With `gradients_used`, a finished training run has
 ///   unverified gradients from that worker.
-let tables = clusterTables + Ledger.tables + recordTables
+/// - `carried_answers` has the answers that an earlier plan has left: see `Database.replan`.
+///
+/// Any change needs a step in `DatabaseFormat.run`.
+let coordinatorTables = clusterTables + Ledger.tables
 
 private let clusterTables = """
   CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
@@ -85,48 +76,7 @@ private let clusterTables = """
     subject TEXT NOT NULL, words TEXT NOT NULL);
 
   CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
-  """
 
-/// The tables to which recipes append `Record`s. The coordinator only displays them.
-private let recordTables = """
-  CREATE TABLE instructions (
-    id INTEGER PRIMARY KEY, image BLOB, text TEXT NOT NULL, task TEXT NOT NULL, record TEXT,
-    turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL);
-  CREATE INDEX instructions_tuning ON instructions (tuning);
-  -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
-  CREATE TABLE instruction_details (
-    instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT);
-  -- The teacher's answers that have come in a list, and so have no job of their own.
-  CREATE TABLE listed_answers (instruction INTEGER PRIMARY KEY, text TEXT NOT NULL);
-  CREATE TABLE training_images (
-    number INTEGER PRIMARY KEY, iteration INTEGER NOT NULL, name TEXT NOT NULL,
-    digest BLOB NOT NULL, label TEXT);
-  CREATE TABLE assessments (
-    instruction INTEGER NOT NULL, iteration INTEGER NOT NULL, first_teacher REAL,
-    first_student REAL, second_teacher REAL, second_student REAL, difficulty REAL,
-    difficult INTEGER, last_text TEXT,
-    PRIMARY KEY (iteration, instruction)) WITHOUT ROWID;
-  CREATE TABLE proposals (
-    source INTEGER NOT NULL, iteration INTEGER NOT NULL, number INTEGER NOT NULL,
-    outcome INTEGER NOT NULL, instruction INTEGER, rouge_l REAL, form TEXT,
-    PRIMARY KEY (iteration, source, number)) WITHOUT ROWID;
-  CREATE TABLE evaluations (
-    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB,
-    PRIMARY KEY (iteration, eval_set, subject)) WITHOUT ROWID;
-  CREATE TABLE evaluation_categories (
-    iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
-    PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
-
-  -- For the dashboard, which has to search millions of instructions quickly.
-  CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)
-    WHERE last_text IS NULL;
-  CREATE INDEX assessments_disagreement ON assessments (iteration, \(disagreement))
-    WHERE last_text IS NULL;
-  CREATE VIRTUAL TABLE question_words
-    USING fts5 (text, content = 'instructions', content_rowid = 'id', detail = 'none');
-  CREATE TRIGGER instructions_words AFTER INSERT ON instructions BEGIN
-    INSERT INTO question_words (rowid, text) VALUES (new.id, new.text);
-  END;
+  CREATE TABLE carried_answers (
+    question BLOB NOT NULL, address BLOB NOT NULL, PRIMARY KEY (question, address)) WITHOUT ROWID;
   """

@@ -1,7 +1,6 @@
 import CComdSQLite
-public import ComdDomain
 public import ComdBlobStore
-import ComdLocations
+public import ComdMessages
 
 /// Why a store operation failed. The cause is external, never a bug.
 public enum StoreError: Error, Hashable, Sendable {
@@ -14,8 +13,10 @@ public enum StoreError: Error, Hashable, Sendable {
 
   /// Another process has locked the run's folder.
   case locked(folder: String, holder: Int32?)
-  /// The folder was written by another release, in this format version.
-  case otherVersion(folder: String, format: Int)
+  /// A later release has written the run or the ledger.
+  case newerFormat(path: String)
+  /// No migration starts at this format.
+  case unknownFormat(path: String, format: Int)
   /// An entry of a run's folder could lead to a file elsewhere, or block.
   case notPlainFile(path: String, EntryKind)
   case corrupt(path: String, reason: String)
@@ -34,18 +35,11 @@ extension StoreError: CustomStringConvertible {
     case .locked(let folder, let holder):
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
         + "or choose another folder"
-    case .otherVersion(let folder, importableSchemaVersion..<schemaVersion):
-      "\(folder) is a run of comd 3.0, which this version cannot resume or show; it is left "
-        + "unchanged. To continue without paying for its answers again, repeat the command that "
-        + "started it with another --dir, and add `--results-from \(shellWord(folder))`. If you "
-        + "have reviewed it, also add `--labels \(shellWord(folder + "/review-labels.jsonl"))`. "
-        + "Its `student` still loads"
-    case .otherVersion(let folder, let format) where format < schemaVersion:
-      "\(folder) is a run of comd 2.0 or older, which this version cannot read; it is left "
-        + "unchanged. Use the version that wrote it, or start a new run in another folder. Its "
-        + "`student` still loads"
-    case .otherVersion(let folder, _):
-      "\(folder) was written by a newer version of comd; use that version"
+    case .newerFormat(let path):
+      "\(path) was written by a newer version of comd, and is left unchanged; use that version"
+    case .unknownFormat(let path, let format):
+      "\(path) has format \(format), which is not that of comd 3.0 or a later release, and is left "
+        + "unchanged. Use the version that wrote it, or choose another place for a new one"
     case .notPlainFile(let path, let kind):
       "\(path) is \(kind.rawValue). comd uses only regular files and folders in a run, so that "
         + "it cannot read or overwrite other files: delete it or, if you have made it yourself, "
@@ -65,7 +59,7 @@ extension StoreError: CustomStringConvertible {
 }
 
 /// Runs `body` and converts its errors into `StoreError`s that name the file.
-func naming<Value>(
+package func naming<Value>(
   _ path: String, _ body: () throws -> Value
 ) throws(StoreError) -> Value {
   do {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 public import Foundation
 
 /// The timeline of a run. Times are seconds since 1970.

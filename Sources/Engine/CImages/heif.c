@@ -12,7 +12,7 @@ typedef struct {
 
 enum { colorspace_rgb = 1, chroma_rgba = 11, channel_interleaved = 10 };
 enum { error_unsupported_feature = 4 };
-// Bounds the images that the primary one is made of, whose size the header does not tell.
+// Bounds the sizes that the file declares. HEIFContainer.swift checks those that are decoded.
 enum { edge_max = 16384 };
 
 static struct {

@@ -1,5 +1,5 @@
-internal import CComdKernels
-public import ComdModelTypes
+import CComdKernels
+public import ComdBasics
 
 /// `y = f(x)`, element by element; `y` may be `x` itself.
 /// - Precondition: equal counts.

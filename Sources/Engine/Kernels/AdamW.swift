@@ -1,5 +1,5 @@
-internal import CComdKernels
-import ComdModelTypes
+import CComdKernels
+import ComdBasics
 
 /// AdamW with its settings. It applies a gradient to any range of the weights. Every element is
 /// computed on its own, so the result does not depend on how the vector is divided.

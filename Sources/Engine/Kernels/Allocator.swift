@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// Makes the C library keep freed memory for reuse; for processes that exchange large messages.
 ///

@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// The index of each row's largest value: the first of equal ones, 0 if all are NaN.
 ///

@@ -1,5 +1,5 @@
-internal import CComdKernels
-import ComdModelTypes
+import CComdKernels
+import ComdBasics
 
 /// Softmax attention over packed sequences: per head, `out = softmax(scale · q · Kᵀ) · V`.
 ///

@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 // Calls the kernels in C: checks shapes and passes pointers.
 

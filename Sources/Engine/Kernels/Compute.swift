@@ -1,5 +1,5 @@
-internal import CComdKernels
-public import ComdModelTypes
+import CComdKernels
+public import ComdBasics
 
 /// Where kernels run: a thread pool, an instruction set and a matmul backend.
 ///

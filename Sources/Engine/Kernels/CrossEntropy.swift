@@ -1,5 +1,5 @@
-internal import CComdKernels
-internal import Glibc
+import CComdKernels
+import Glibc
 
 /// Softmax cross-entropy, summed over the counted rows: `Σ log Σ exp(logits) − logits[target]`.
 ///

@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// `y += x`.
 /// - Precondition: equal counts.

@@ -1,4 +1,4 @@
-internal import Glibc
+import Glibc
 
 /// A bounds-checked view of shared f32 memory, which every kernel reads and writes.
 ///

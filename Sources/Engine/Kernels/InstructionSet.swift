@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// The vector instructions that the kernels use. All of them give bit-identical results.
 public enum InstructionSet: String, CaseIterable, Sendable {

@@ -1,4 +1,4 @@
-public import ComdModelTypes
+public import ComdBasics
 
 extension QuantizedRow {
   /// Quantises a row of weights to integers −127…127, ties to even, in blocks of 32 with a common

@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// Normalisation of each row to mean 0 and variance 1:
 /// `y = (x − mean) / sqrt(variance + eps) · w + b`, with the variance over C (not C − 1).

@@ -1,6 +1,6 @@
-internal import CComdKernels
-internal import Glibc
-import ComdModelTypes
+import CComdKernels
+import ComdBasics
+import Glibc
 
 /// The shape of one matmul `C = op(A) · op(B)`, all row-major without gaps.
 public struct MatMulShape: Equatable, Sendable {

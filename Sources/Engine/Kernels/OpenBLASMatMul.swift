@@ -1,6 +1,6 @@
-internal import CComdKernels
-internal import CComdOpenBLAS
-import ComdModelTypes
+import CComdKernels
+import CComdOpenBLAS
+import ComdBasics
 
 /// OpenBLAS, for processors that this project has no kernels for.
 ///

@@ -1,5 +1,5 @@
-internal import CComdKernels
-public import ComdModelTypes
+import CComdKernels
+public import ComdBasics
 
 /// The memory layout of the KV cache's pages.
 ///

@@ -1,5 +1,5 @@
-internal import CComdKernels
-public import ComdModelTypes
+import CComdKernels
+public import ComdBasics
 
 /// Measures the peak multiply-add rate of one thread, which no kernel can exceed.
 ///

@@ -1,5 +1,5 @@
-internal import CComdKernels
-public import ComdModelTypes
+import CComdKernels
+public import ComdBasics
 
 /// How a quantised matrix is stored and multiplied.
 public struct QuantizedLayout: Hashable, Sendable {

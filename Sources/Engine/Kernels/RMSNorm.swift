@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 /// Root-mean-square normalisation of each row: `y = x / sqrt(mean(x²) + eps) · (w + plus)`.
 ///

@@ -1,5 +1,5 @@
-internal import CComdKernels
-import ComdModelTypes
+import CComdKernels
+import ComdBasics
 
 /// Cosines and sines of rotary position embeddings, computed once.
 ///

@@ -1,4 +1,4 @@
-internal import CComdKernels
+import CComdKernels
 
 // W8A8: 8-bit weights with one scale per output channel, and 8-bit activations with one per token.
 // Both are first multiplied with the same block-diagonal Hadamard matrix. That leaves the product

@@ -1,12 +1,10 @@
-// For `accept4` and `readdir64`.
+// For `accept4`.
 #define _GNU_SOURCE
 #include "COpenFiles.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -57,13 +55,4 @@ int accept4(int listener, struct sockaddr *restrict address, socklen_t *restrict
 
 int accept(int listener, struct sockaddr *restrict address, socklen_t *restrict length) {
   return accept4(listener, address, length, 0);
-}
-
-struct dirent *readdir(DIR *folder) {
-  static _Thread_local struct dirent whole;
-  // The C library's own, under its other name.
-  struct dirent *entry = (struct dirent *)readdir64(folder);
-  if (!entry || entry->d_reclen >= sizeof whole) return entry;
-  memcpy(&whole, entry, entry->d_reclen);
-  return &whole;
 }

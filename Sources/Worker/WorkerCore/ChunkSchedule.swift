@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// Decides which chunk of a blob a worker requests next, and from which source. Does no I/O.
 ///

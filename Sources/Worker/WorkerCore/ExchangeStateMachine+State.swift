@@ -1,5 +1,4 @@
-public import ComdDomain
-import ComdExchangePlan
+public import ComdMessages
 
 // Weights, moments and master weights sent between members.
 

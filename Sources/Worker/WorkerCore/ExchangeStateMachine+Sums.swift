@@ -1,5 +1,4 @@
-public import ComdDomain
-public import ComdExchangePlan
+public import ComdMessages
 
 // Routing of partial sums to the shards' owners, and the vote.
 

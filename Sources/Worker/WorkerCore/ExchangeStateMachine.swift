@@ -1,5 +1,4 @@
-public import ComdDomain
-public import ComdExchangePlan
+public import ComdMessages
 
 /// The kind of data that one member sends to another for a cell of the vector.
 public enum PeerCell: Hashable, Sendable {

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The jobs of one worker: assigned, running, and finished ones whose results the coordinator has
 /// not acknowledged yet.

@@ -1,5 +1,5 @@
-import ComdDomain
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 
 /// The newest attempt at a step that this worker has seen. Everything that belongs to an older
 /// attempt is stale, and a rank that is being computed for one may stop.

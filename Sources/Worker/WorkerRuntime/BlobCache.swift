@@ -1,8 +1,8 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdPlatform
+import Foundation
 import Logging
-import ComdLocks
 
 /// A worker's disk cache of blobs, complete and partly received, with a size limit.
 final class BlobCache: Sendable {

@@ -1,10 +1,9 @@
-import ComdDomain
-import ComdExecutors
 import ComdBlobStore
-import Logging
-import ComdWireFormat
-import ComdTransport
+import ComdMessages
+import ComdPlatform
+import ComdWire
 import ComdWorkerCore
+import Logging
 
 extension BlobClient {
   func found(_ blob: Digest, size: Int64, _ sources: [BlobSource], _ list: [UInt8]) {

@@ -1,10 +1,9 @@
-import ComdDomain
-import ComdExecutors
 import ComdBlobStore
-import Logging
-import ComdWireFormat
-import ComdTransport
+import ComdMessages
+import ComdPlatform
+import ComdWire
 import ComdWorkerCore
+import Logging
 
 /// Downloads blobs from other workers and from the coordinator, and uploads new ones to the
 /// coordinator, over bulk sockets.

@@ -1,6 +1,6 @@
-import ComdDomain
 import ComdBlobStore
-import ComdWireFormat
+import ComdMessages
+import ComdWire
 import ComdWorkerCore
 
 /// A blob that this worker is downloading.

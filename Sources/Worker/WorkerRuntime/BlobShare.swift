@@ -1,9 +1,8 @@
-import ComdDomain
-import ComdExecutors
 import ComdBlobStore
+import ComdMessages
+import ComdPlatform
+import ComdWire
 import Logging
-import ComdWireFormat
-import ComdTransport
 
 /// Serves the blobs in this worker's cache to other workers, on its own thread.
 ///

@@ -1,6 +1,6 @@
-import ComdDomain
 import ComdBlobStore
-import ComdWireFormat
+import ComdMessages
+import ComdWire
 
 /// Why a blob could not be downloaded or uploaded.
 enum BlobTransferError: Error, CustomStringConvertible {

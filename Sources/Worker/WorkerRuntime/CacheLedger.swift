@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdBlobStore
+import ComdMessages
 
 /// Keeps track of the blobs in a worker's cache and chooses which to evict: the least recently
 /// used. Does no I/O.

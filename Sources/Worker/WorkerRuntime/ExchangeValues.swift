@@ -1,8 +1,6 @@
-package import ComdDomain
-import ComdExchangePlan
 import ComdKernels
-import ComdWireFormat
-import ComdTransport
+package import ComdMessages
+import ComdWire
 import ComdWorkerCore
 
 /// The values of a cell while they are being summed.

@@ -1,7 +1,5 @@
-import ComdExecutors
+import ComdPlatform
 import Foundation
-import ComdLocations
-import ComdSettings
 
 /// A running command from this machine's engine settings, whose messages show no secrets.
 final class ExternalCommand: Sendable {

@@ -1,8 +1,7 @@
-import ComdExecutors
-import ComdDomain
-import ComdEndpoints
+import ComdClients
+import ComdMessages
+import ComdPlatform
 import Foundation
-import ComdLocations
 import Logging
 
 /// A local inference server for one model, started by the `engine.serve` command.
@@ -50,7 +49,7 @@ actor ExternalServer {
       if let status = started.status { throw started.ending(status) }
       switch await client.check() {
       case .answer, .unusable, .incomplete: return
-      case .refused(let reason, _), .denied(let reason):
+      case .refused(let reason, _), .denied(let reason), .unpaid(let reason):
         throw ExternalCommand.Failure(description: reason)
       case .busy, .trouble, .away: try await Task.sleep(for: .seconds(1))
       }

@@ -1,12 +1,11 @@
-import ComdChatTemplates
-import ComdExecutors
-import ComdDomain
-import ComdFormats
-import Foundation
 import ComdBlobStore
-import ComdLocations
+import ComdChat
+import ComdFormats
+import ComdMessages
+import ComdPlatform
+import ComdWire
+import Foundation
 import Logging
-import ComdWireFormat
 
 /// Fine-tunes a student with the `engine.train` command.
 struct ExternalTrainer: Sendable {
@@ -37,7 +36,7 @@ struct ExternalTrainer: Sendable {
     ]) { $1 }
     let running = try ExternalCommand(command, values, logPath: place + "/log.txt")
     log.info("fine-tuning with `\(RedactedCommand(command))`; logging to \(running.logPath)")
-    let status = try await ComdExecutors.running(running.wait) { await tellProgress(of: running) }
+    let status = try await ComdPlatform.running(running.wait) { await tellProgress(of: running) }
     try Task.checkCancellation()
     if status != 0 { throw running.ending(status) }
     try complete(out, from: student)
@@ -146,7 +145,7 @@ struct SampleLine: Encodable {
   ///     model is trained on the answers.
   ///   - image: the path of an image's file.
   init(_ conversation: [SamplePart], image: (Digest) -> String) {
-    for (message, trained) in ComdDomain.Message.list(from: conversation) {
+    for (message, trained) in ComdMessages.Message.list(from: conversation) {
       let content = message.parts.map { part in
         switch part {
         case .text(let text): Message.Part(type: "text", text: text)

@@ -1,10 +1,10 @@
 import ComdBlobStore
-import ComdDomain
 package import ComdFormats
-import Foundation
 package import ComdKernels
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 import ComdTransformer
+import Foundation
 
 /// A disk cache for the outputs of frozen vision towers. It outlasts a restart, and several
 /// processes may share it.

@@ -1,7 +1,6 @@
-import ComdDomain
 import ComdKernels
-import ComdWireFormat
-import ComdTransport
+import ComdMessages
+import ComdWire
 
 // Summing and sending values in the training run's gradient format.
 

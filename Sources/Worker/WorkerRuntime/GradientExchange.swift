@@ -1,10 +1,8 @@
-package import ComdDomain
-package import ComdExchangePlan
 package import ComdKernels
-package import Logging
-import ComdWireFormat
-package import ComdTransport
+package import ComdMessages
+package import ComdWire
 import ComdWorkerCore
+package import Logging
 
 /// Exchanges gradients, weights and moments with the other members of a training run. It runs on
 /// the mesh's thread, which adds received values in place while another thread computes.

@@ -1,9 +1,7 @@
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdWire
 import Foundation
-import ComdWireFormat
-import ComdLocks
-import ComdTransport
 
 /// What a worker is doing, for its heartbeats, which read it while the worker computes.
 final class Activity: Sendable {

@@ -1,8 +1,7 @@
-import ComdDomain
-import ComdFormats
+import ComdBackends
 import ComdBlobStore
-import ComdPromptEncoding
-import ComdTorch
+import ComdFormats
+import ComdMessages
 import ComdTransformer
 
 extension JobFailure {

@@ -1,15 +1,13 @@
-import ComdDomain
-import ComdEndpoints
-import ComdExecutors
+import ComdBackends
+import ComdClients
 import ComdFormats
-import Foundation
-import ComdInference
 import ComdKernels
-import Logging
-import ComdSettings
-import ComdTorch
+import ComdMessages
+import ComdPlatform
 import ComdTransformer
-import ComdWireFormat
+import ComdWire
+import Foundation
+import Logging
 
 /// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the native
 /// engine, the PyTorch engine, or the server that `engine.serve` starts. Fine-tuning jobs go to

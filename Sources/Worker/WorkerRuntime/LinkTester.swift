@@ -1,8 +1,6 @@
-import ComdDomain
-import ComdExecutors
-import ComdWireFormat
-import ComdLocks
-import ComdTransport
+import ComdMessages
+import ComdPlatform
+import ComdWire
 
 /// Periodically tests the other workers of a training run, and reports the unreachable ones to the
 /// coordinator. Runs on its own thread because it blocks on the network.
@@ -79,7 +77,7 @@ actor LinkTester {
     stride(from: 0, to: peers.count, by: Self.atOnce).flatMap { start in
       let some = peers[start..<min(peers.count, start + Self.atOnce)]
       let endpoints = some.map { reachable($0.endpoint, coordinator: control.endpoint) }
-      return zip(some, zip(endpoints, ComdTransport.unreachable(among: endpoints))).compactMap {
+      return zip(some, zip(endpoints, ComdWire.unreachable(among: endpoints))).compactMap {
         peer, result in
         result.1.map { (peer, "\(result.0): \($0)") }
       }

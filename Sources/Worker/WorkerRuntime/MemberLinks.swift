@@ -1,7 +1,6 @@
-import ComdDomain
+import ComdMessages
+import ComdWire
 import Logging
-import ComdWireFormat
-import ComdTransport
 
 /// What workers need to fetch blobs from each other.
 struct BlobPeering: Sendable {

@@ -1,10 +1,10 @@
-import ComdDomain
-import ComdExecutors
-import ComdFormats
-import Foundation
 import ComdBlobStore
+import ComdFormats
 import ComdKernels
+import ComdMessages
+import ComdPlatform
 import ComdTransformer
+import Foundation
 
 /// The models of a worker: downloaded, laid out as folders, loaded when first used.
 ///

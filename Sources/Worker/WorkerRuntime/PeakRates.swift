@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdKernels
+import ComdMessages
 
 extension WorkCost {
   /// Peak operations per second of one thread, measured on first use.

@@ -1,7 +1,6 @@
-import ComdDomain
-import ComdExchangePlan
-import Foundation
 import ComdKernels
+import ComdMessages
+import Foundation
 
 /// The gradient sums that this member computes in one step, and the vectors that hold them.
 struct RankSums {

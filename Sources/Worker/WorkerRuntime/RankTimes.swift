@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 import ComdTransformer
 
 /// Estimates how long a member's ranks take in total, even if some were computed in an earlier

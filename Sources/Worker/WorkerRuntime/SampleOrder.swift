@@ -1,4 +1,4 @@
-package import ComdDomain
+package import ComdMessages
 
 /// Which samples each virtual rank computes in each step: a pure function of the plan.
 ///

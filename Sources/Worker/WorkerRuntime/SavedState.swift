@@ -1,9 +1,8 @@
-public import ComdDomain
-import ComdExchangePlan
 import ComdBlobStore
 import ComdKernels
-import ComdWireFormat
+public import ComdMessages
 public import ComdTransformer
+import ComdWire
 
 /// The training state as the coordinator stores it.
 struct SavedState: Sendable {

@@ -1,6 +1,6 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import Foundation
 
 /// Why the spool could not store a result. A worker that cannot spool must stop.
 struct SpoolError: Error, CustomStringConvertible {

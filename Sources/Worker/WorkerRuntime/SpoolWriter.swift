@@ -1,5 +1,5 @@
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
 
 /// Writes the spool on its own thread, so that neither computing nor messages wait for the disk.
 actor SpoolWriter {

@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdKernels
+import ComdMessages
 
 /// A copy of a shard's state for a checkpoint: f32, little-endian.
 struct ShardCopy: Sendable {

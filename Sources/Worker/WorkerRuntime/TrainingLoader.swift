@@ -1,12 +1,10 @@
-import ComdDomain
-import ComdExchangePlan
-import ComdFormats
+import ComdBackends
 import ComdBlobStore
+import ComdFormats
 import ComdKernels
-import ComdPromptEncoding
-import ComdWireFormat
-import ComdTorch
+import ComdMessages
 import ComdTransformer
+import ComdWire
 
 /// Fetches everything that a training run needs: the student, the samples, their images and the
 /// latest checkpoint.

@@ -1,8 +1,8 @@
+import ComdBackends
 import ComdBlobStore
-import ComdDomain
 import ComdFormats
 import ComdKernels
-import ComdTorch
+import ComdMessages
 import ComdTransformer
 import Foundation
 

@@ -1,8 +1,8 @@
 import ComdBlobStore
-import ComdDomain
-import Foundation
 import ComdKernels
+import ComdMessages
 import ComdTransformer
+import Foundation
 
 /// What a worker needs to compute training steps: an engine's objective, and the arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.

@@ -1,14 +1,12 @@
-import ComdDomain
-import ComdExchangePlan
-import ComdExecutors
-import ComdFormats
-import Foundation
 import ComdBlobStore
+import ComdFormats
 import ComdKernels
-import Logging
-import ComdWireFormat
+import ComdMessages
+import ComdPlatform
 import ComdTransformer
-import ComdTransport
+import ComdWire
+import Foundation
+import Logging
 
 /// This worker's part in data-parallel training: computes its virtual ranks, passes their sums to
 /// the exchange, and applies a step once the coordinator has made it durable.

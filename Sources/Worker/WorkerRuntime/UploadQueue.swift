@@ -1,11 +1,9 @@
-import ComdDomain
-import ComdExecutors
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdPlatform
+import ComdWire
+import Foundation
 import Logging
-import ComdWireFormat
-import ComdLocks
-import ComdTransport
 
 /// The pending uploads. For each training run it keeps only the shards of the newest checkpoint: if
 /// the disk or the connection is too slow, older checkpoints are skipped instead of filling up

@@ -1,13 +1,11 @@
-public import ComdDomain
-public import ComdExecutors
-import Foundation
+import ComdBackends
 public import ComdBlobStore
 import ComdKernels
+public import ComdMessages
+public import ComdPlatform
+public import ComdWire
+import Foundation
 public import Logging
-public import ComdSettings
-import ComdTorch
-public import ComdTransport
-import ComdWireFormat
 
 /// What a worker needs to start.
 public struct WorkerOptions: Sendable {
@@ -276,8 +274,9 @@ public struct WorkerService: Sendable {
   private func listen<Socket>(
     _ bind: (String) throws(TransportError) -> Socket
   ) throws(WorkerError) -> Socket {
+    let host = listeningHost(coordinator: options.access.control, advertised: options.advertised)
     do throws(TransportError) {
-      return try bindFirstFree(options.ports, bind)
+      return try bindFirstFree(options.ports, at: host, bind)
     } catch {
       throw .noPort(options.ports, error)
     }

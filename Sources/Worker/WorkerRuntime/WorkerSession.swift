@@ -1,10 +1,9 @@
-import ComdDomain
-import ComdExecutors
+import ComdMessages
+import ComdPlatform
+import ComdWire
+import ComdWorkerCore
 import Foundation
 import Logging
-import ComdWireFormat
-import ComdTransport
-import ComdWorkerCore
 
 /// The worker's side of the control socket: reports the worker's identity, its jobs and their
 /// results.

@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import Testing
 
 @Suite("Choosing the sources of a blob")

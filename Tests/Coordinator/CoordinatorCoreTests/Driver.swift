@@ -1,5 +1,5 @@
 import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import TestSupport
 
 /// A state machine with a simulated clock, and helpers that send it events.

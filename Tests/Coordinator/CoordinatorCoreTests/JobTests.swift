@@ -1,8 +1,9 @@
-@testable import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import Glibc
 import TestSupport
 import Testing
+
+@testable import ComdCoordinatorCore
 
 @Suite("A job")
 struct JobTests {

@@ -1,7 +1,8 @@
-@testable import ComdCoordinatorCore
-import ComdDomain
+import ComdMessages
 import TestSupport
 import Testing
+
+@testable import ComdCoordinatorCore
 
 @Suite("A late job")
 struct LateJobTests {

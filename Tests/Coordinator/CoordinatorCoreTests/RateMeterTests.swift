@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 import Testing
 
 @testable import ComdCoordinatorCore

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 import TestSupport
 import Testing
 

@@ -1,9 +1,8 @@
-import ComdDomain
 import TestSupport
 import Testing
 
 @testable import ComdCoordinatorCore
-@testable import ComdExchangePlan
+@testable import ComdMessages
 
 /// The shards that get their missing replicas, plus a few that balance the load.
 private func shardsMovedMax(_ plan: StepPlan) -> Int {

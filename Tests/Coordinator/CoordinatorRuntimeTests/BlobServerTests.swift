@@ -1,14 +1,13 @@
 import ClusterFixtures
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import Foundation
 import Logging
-import ComdWireFormat
 import TestSupport
 import Testing
 
 @testable import ComdCoordinatorRuntime
-@testable import ComdTransport
+@testable import ComdWire
 
 /// A blob server on the loopback interface, backed by an empty folder.
 private struct Served {

@@ -1,11 +1,11 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdPlatform
+import ComdWire
+import Foundation
 import Logging
-import ComdLocks
 import TestSupport
 import Testing
-import ComdTransport
 
 @testable import ComdCoordinatorRuntime
 @testable import ComdWorkerRuntime

@@ -1,15 +1,14 @@
-import ComdChatTemplates
 import ClusterFixtures
-import ComdDomain
-import ComdLocks
-import Logging
-import ComdPromptEncoding
+import ComdBackends
+import ComdChat
+import ComdMessages
+import ComdPlatform
 import ComdSettings
 import ComdStore
+import ComdWire
+import Logging
 import TestSupport
 import Testing
-import ComdTransport
-import ComdWireFormat
 
 @testable import ComdCoordinatorRuntime
 
@@ -54,7 +53,9 @@ struct ClusterBackendTests {
         ends.withLock { $0.append(end) }
       }
     }
-    #expect(try RunStore(reading: folder).restore().jobsCreated == 0, "no job is stored")
+    #expect(
+      try RunStore(reading: folder, format: .withoutRecipe).restore().jobsCreated == 0,
+      "no job is stored")
     #expect(ends.withLock { $0.count } == prompts.count)
     var jobs: Set<JobID> = []
     for worker in workers.withLock({ $0 }) {

@@ -1,12 +1,11 @@
-import ComdCoordinatorCore
-import ComdDomain
-import Foundation
 import ComdBlobStore
-import Logging
-import ComdWireFormat
+import ComdCoordinatorCore
+import ComdMessages
 import ComdStore
+import ComdWire
+import Foundation
+import Logging
 import Testing
-import ComdTransport
 
 @testable import ComdCoordinatorRuntime
 
@@ -21,7 +20,7 @@ private struct Control {
   private let allowed = AllowList()
 
   init() throws {
-    store = try RunStore(folder: folder)
+    store = try RunStore(folder: folder, format: .withoutRecipe)
     keys = try CurveKeyPair.generate()
     server = try MessageServer(
       endpoint: "tcp://127.0.0.1:0", security: .curve(keys, allowed))

@@ -1,7 +1,7 @@
-import ComdDatasets
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdData
+import ComdMessages
+import Foundation
 import Testing
 
 @testable import ComdCoordinatorRuntime

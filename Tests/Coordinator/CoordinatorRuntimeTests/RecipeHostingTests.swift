@@ -1,10 +1,11 @@
 import ComdBlobStore
 import ComdCoordinatorCore
-import ComdDomain
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
 import ComdStore
-import ComdTransport
+import ComdWire
 import Logging
 import TestSupport
 import Testing
@@ -33,7 +34,7 @@ private final class Host: Sendable {
   ///   - limited: the settings of a run with a request limit.
   init(stored: [Change] = [], limited: RunSettings? = nil) throws {
     folder = try TemporaryFolder()
-    let store = try RunStore(folder: folder.path)
+    let store = try RunStore(folder: folder.path, format: .withoutRecipe)
     try store.commit(stored)
     self.store = store
     server = try MessageServer(
@@ -48,7 +49,7 @@ private final class Host: Sendable {
     }
     loop = ClusterLoop(
       machine: try restore(), store: store, control: server,
-      jobLimit: try limited.flatMap { try JobLimit($0, store: store) },
+      jobLimit: try limited.flatMap { try JobLimit($0.services, store: store) },
       log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, restore: restore)
   }
 

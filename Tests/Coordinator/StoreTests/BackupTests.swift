@@ -1,6 +1,7 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdSharedSteps
+import Foundation
 import Testing
 
 @testable import ComdStore
@@ -30,7 +31,7 @@ struct BackupTests {
     ]
     for name in paidFor { try Data("{}".utf8).write(to: URL(filePath: folder + name)) }
     // Meanwhile the coordinator holds the lock and the database, with commits in the WAL.
-    try RunStore.backup(of: folder, to: target)
+    try RunStore.backup(of: folder, to: target, format: .run)
     let then = run
     for _ in 0..<10 { try store.commit(run.turn()) }
 
@@ -56,13 +57,13 @@ struct BackupTests {
     let (folder, target) = (newFolder(), newFolder())
     defer { try? FileManager.default.removeItem(atPath: folder) }
     #expect {
-      try RunStore.backup(of: target, to: folder)
+      try RunStore.backup(of: target, to: folder, format: .run)
     } throws: { "\($0)".hasSuffix("there is no run in it") }
     try RunStore(folder: folder).close()
     for taken in [target, target + ".incomplete"] {
       try FileManager.default.createDirectory(atPath: taken, withIntermediateDirectories: true)
       #expect(throws: StoreError.blob(.taken(path: taken))) {
-        try RunStore.backup(of: folder, to: target)
+        try RunStore.backup(of: folder, to: target, format: .run)
       }
       try FileManager.default.removeItem(atPath: taken)
     }

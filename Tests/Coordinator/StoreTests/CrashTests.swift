@@ -1,6 +1,7 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdSharedSteps
+import Foundation
 import TestSupport
 import Testing
 
@@ -224,11 +225,11 @@ struct FolderTests {
     defer { try? FileManager.default.removeItem(atPath: folder) }
     try RunStore(folder: folder).close()
     let database = try Database(folder + "/run.sqlite")
-    try database.execute("PRAGMA user_version = \(schemaVersion + 1)")
-    let error = StoreError.otherVersion(folder: folder, format: schemaVersion + 1)
+    try database.execute("PRAGMA user_version = \(DatabaseFormat.run.version + 1)")
+    let error = StoreError.newerFormat(path: folder)
     #expect(throws: error) { try RunStore(folder: folder) }
     #expect(throws: error) { try RunStore(reading: folder) }
-    #expect(try database.count("PRAGMA user_version") == schemaVersion + 1)
+    #expect(try database.count("PRAGMA user_version") == DatabaseFormat.run.version + 1)
   }
 }
 

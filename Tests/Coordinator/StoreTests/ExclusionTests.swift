@@ -1,4 +1,5 @@
-import ComdDomain
+import ComdMessages
+import ComdSharedSteps
 import TestSupport
 import Testing
 

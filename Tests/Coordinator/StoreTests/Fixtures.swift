@@ -1,7 +1,10 @@
 import ComdBlobStore
-import ComdDomain
+import ComdData
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSharedSteps
 import ComdStore
-import ComdTasks
+import ComdTaskRules
 import Foundation
 
 func newFolder() -> String { NSTemporaryDirectory() + "comd-store-" + UUID().uuidString }

@@ -1,4 +1,6 @@
-import ComdDomain
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSharedSteps
 import TestSupport
 import Testing
 

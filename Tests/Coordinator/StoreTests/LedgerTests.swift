@@ -1,7 +1,8 @@
 import ComdBlobStore
-import ComdDomain
+import ComdMessages
+import ComdPlatform
+import ComdSharedSteps
 import Foundation
-import ComdLocks
 import TestSupport
 import Testing
 

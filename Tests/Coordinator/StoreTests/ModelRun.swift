@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A minimal in-memory reference model that the real store is compared with.
 struct ModelRun {

@@ -1,6 +1,7 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdSharedSteps
+import Foundation
 import Testing
 
 @testable import ComdStore

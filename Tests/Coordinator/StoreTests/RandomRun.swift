@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdBlobStore
+import ComdMessages
 import TestSupport
 
 /// Generates random transactions like those of the state machines, with late and duplicate changes.

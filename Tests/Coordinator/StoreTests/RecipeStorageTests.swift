@@ -1,10 +1,13 @@
 import ComdBlobStore
-import ComdDistillation
-import ComdDomain
-import ComdTasks
+import ComdData
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSharedRules
+import ComdTaskRules
 import TestSupport
 import Testing
 
+@testable import ComdSharedSteps
 @testable import ComdStore
 
 @Suite("What a recipe stores")

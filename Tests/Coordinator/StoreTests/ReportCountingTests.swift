@@ -1,9 +1,12 @@
-import ComdDistillation
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdData
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSharedRules
+import Foundation
 import Testing
 
+@testable import ComdSharedSteps
 @testable import ComdStore
 
 @Suite("The report's statistics")

@@ -1,7 +1,8 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
+import Foundation
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
 import ComdBlobStore
-import ComdDomain
+import ComdMessages
+import ComdSharedSteps
 import Foundation
 import TestSupport
 import Testing
@@ -35,7 +36,8 @@ struct RunEntriesTests {
     let mine = try folder.write("mine", "1\n")
     let next = try RunStore(folder: folder.path("next"))
     let names = [
-      "run.sqlite-wal", "run.sqlite-shm", "run.sqlite-journal", "lock", "copying", "report.html",
+      "run.sqlite-wal", "run.sqlite-shm", "run.sqlite-journal", "lock", "run.sqlite.v24.bak",
+      "report.html",
       "coordinator.log", "label", "label/any/new.jsonl", "keys/workers", "blobs/incoming",
       "blobs/ab", "workers/w1/log.txt", "workers/w1/models", "tensorboard/events", "run.sqlite",
     ]
@@ -45,7 +47,7 @@ struct RunEntriesTests {
       #expect(throws: error) { try RunStore(folder: run) }
       #expect(throws: error) { try RunStore(reading: run) }
       #expect(throws: error) { try next.importResults(from: run) }
-      #expect(throws: error) { try RunStore.backup(of: run, to: folder.path("copy")) }
+      #expect(throws: error) { try RunStore.backup(of: run, to: folder.path("copy"), format: .run) }
       unlink(run + "/" + name)
     }
     #expect(try String(contentsOfFile: mine, encoding: .utf8) == "1\n")
@@ -60,9 +62,9 @@ struct RunEntriesTests {
     try plant(.hardLink, at: "student/model.safetensors", to: mine)
     try plant(.symbolicLink, at: "photos", to: folder.path)
     try plant(.special, at: "dataset/pipe", to: "")
-    try RunStore.backup(of: run, to: folder.path("copy"))
+    try RunStore.backup(of: run, to: folder.path("copy"), format: .run)
     try plant(.symbolicLink, at: "students/2", to: "../../mine")
-    #expect(throws: StoreError.self) { try RunStore.checkFolder(run) }
+    #expect(throws: StoreError.self) { try RunStore.checkFolder(run, format: .run) }
   }
 
   @Test(

@@ -1,5 +1,7 @@
-import ComdDistillation
-import ComdDomain
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSharedRules
+import ComdSharedSteps
 import TestSupport
 import Testing
 
@@ -53,12 +55,12 @@ struct StoredProbabilitiesTests {
     #expect(try second.ledger.results(for: [address])[address] == result)
   }
 
-  @Test("notice any flipped bit in a feature, and are also read without a checksum")
+  @Test("notice any flipped bit in a feature")
   func features() throws {
     let features: [Float] = [0.5, -3, 0]
     let bytes = try #require(StoredProbabilities(features: features).bytes)
     #expect(try StoredProbabilities(bytes).features == features)
-    #expect(try StoredProbabilities(Array(bytes.dropLast(8))).features == features)
+    #expect(throws: MalformedBytes.self) { try StoredProbabilities(Array(bytes.dropLast(8))) }
     // The first three bytes are the counts of the lists.
     for bit in 8 * 3..<8 * bytes.count {
       var damaged = bytes

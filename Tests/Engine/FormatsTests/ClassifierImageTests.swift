@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdFormats
-import ComdModelTypes
 import Testing
 
 @Suite("A classifier's image")

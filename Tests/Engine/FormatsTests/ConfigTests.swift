@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 import TestSupport
 import Testing
 

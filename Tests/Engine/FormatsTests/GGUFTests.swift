@@ -1,5 +1,5 @@
+import ComdBasics
 import Foundation
-import ComdModelTypes
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 import Testing
 
 @testable import ComdFormats

@@ -1,6 +1,6 @@
-import Foundation
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
+import Foundation
 import TestSupport
 import Testing
 
@@ -113,7 +113,7 @@ struct ElementTests {
     }
   }
 
-  @Test("AdamW matches one step of PyTorch's algorithm, computed by hand")
+  @Test("AdamW matches one step of PyTorch's algorithm")
   func adamWByHand() throws {
     // w 1, g 0.5: m 0.05, v 0.00025, both corrected to 0.5 and 0.25;
     // w·(1 − 0.1·0.01) − 0.1·0.5/(0.5 + 1e-8) = 0.999 − 0.1

@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
 import TestSupport
 import Testing
 

@@ -1,6 +1,6 @@
-import Foundation
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
+import Foundation
 import Testing
 
 @Suite("Kernel threads")

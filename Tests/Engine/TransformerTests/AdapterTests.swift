@@ -1,7 +1,7 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
 

@@ -1,10 +1,10 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ComdModelTypes
+import ComdTransformer
+import Foundation
 import TestSupport
 import Testing
-import ComdTransformer
 
 /// The golden values are from `make_classifiers.py`.
 @Suite("A classifier")

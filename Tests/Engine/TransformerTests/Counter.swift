@@ -1,4 +1,4 @@
-import ComdLocks
+import ComdPlatform
 
 /// Counts calls from any thread.
 final class Counter: Sendable {

@@ -1,11 +1,11 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdTransformer
+import Foundation
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
-import ComdTransformer
 
 /// See `make_curves.py`.
 @Suite("Fifty steps on conversations of odd lengths, packed without padding")

@@ -1,7 +1,7 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ComdModelTypes
+import Foundation
 import TestSupport
 import Testing
 

@@ -1,10 +1,10 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
+import ComdTransformer
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
-import ComdTransformer
 
 @Suite("A model in a GGUF file")
 struct GGUFModelTests {

@@ -1,10 +1,10 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ModelTools
-import ComdModelTypes
-import TestSupport
 import ComdTransformer
+import Foundation
+import ModelTools
+import TestSupport
 
 /// The folder of the golden files and of the script that generated them.
 let fixtures = fixture("Transformer")

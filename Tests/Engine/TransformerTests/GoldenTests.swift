@@ -1,10 +1,10 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
+import ComdTransformer
 import ModelTools
 import TestSupport
 import Testing
-import ComdTransformer
 
 @Suite("A small random model, compared with transformers")
 struct GoldenTests {

@@ -1,8 +1,8 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
+import Foundation
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
 

@@ -1,11 +1,11 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdTransformer
+import Foundation
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
-import ComdTransformer
 
 @Suite("A model's files")
 struct ModelFolderTests {
@@ -57,6 +57,17 @@ struct ModelFolderTests {
     try student.cut(layers: 1).save(gguf: scratch.path("a.gguf"), mmproj: "", precision: .f32)
     try Model.load(scratch.path("a.gguf")).save(folder: scratch.path("back"))
     #expect(try settings("back") == settings("model"))
+  }
+
+  @Test("of a greedy model do not ask for sampling after a conversion to GGUF")
+  func greedyInGGUF() throws {
+    try copy("qwen3")
+    try scratch.write(
+      "model/generation_config.json", #"{"temperature": 0.7, "repetition_penalty": 1.05}"#)
+    try Model.load(folder).save(gguf: scratch.path("a.gguf"), mmproj: "", precision: .f32)
+    try Model.load(scratch.path("a.gguf")).save(folder: scratch.path("back"))
+    let saved = try text("back/generation_config.json")
+    #expect(saved.contains("repetition_penalty") && !saved.contains(/do_sample|temperature/))
   }
 
   @Test("without sampling settings are saved with the generation config of 1.0")

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 import ComdKernels
 import Testing
 

@@ -1,9 +1,7 @@
-import Foundation
-import ComdJSON
+import ComdBasics
 import ComdKernels
+import Foundation
 import ModelTools
-import ComdModelTypes
-import ComdSchemas
 import TestSupport
 import Testing
 

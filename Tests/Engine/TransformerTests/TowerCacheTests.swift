@@ -1,8 +1,8 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
+import ComdPlatform
 import ModelTools
-import ComdModelTypes
-import ComdLocks
 import TestSupport
 import Testing
 

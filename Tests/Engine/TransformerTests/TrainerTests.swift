@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 import ModelTools
 import TestSupport
 import Testing

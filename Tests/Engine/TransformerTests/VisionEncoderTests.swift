@@ -1,11 +1,11 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
+import ComdTransformer
+import Foundation
 import ModelTools
-import ComdModelTypes
 import TestSupport
 import Testing
-import ComdTransformer
 
 @Suite("A vision encoder without a decoder")
 struct VisionEncoderTests {

@@ -1,7 +1,6 @@
-import ComdDomain
-import ComdWireFormat
-import ComdLocks
-import ComdTransport
+import ComdMessages
+import ComdPlatform
+import ComdWire
 
 @testable import ComdCoordinatorRuntime
 

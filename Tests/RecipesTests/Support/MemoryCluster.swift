@@ -1,10 +1,10 @@
 import ComdBlobStore
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDomain
-import ComdLocks
-import ComdWireFormat
+import ComdMessages
+import ComdPlatform
 import ComdStore
+import ComdWire
 
 /// How the workers of a `MemoryCluster` behave.
 struct Workers: Sendable {

@@ -1,17 +1,20 @@
 import ClusterFixtures
+import Comd
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
-import ComdDistillation
-import ComdDomain
-import ComdLocks
+import ComdData
+import ComdMessages
+import ComdOpenEndedRules
+import ComdPlatform
 import ComdSettings
-import ComdTasks
+import ComdSharedRules
+import ComdTaskRules
 import Foundation
 import Logging
 import TestSupport
 import Testing
 
-@testable import ComdRecipes
+@testable import ComdSharedSteps
 @testable import ComdStore
 
 /// A run of the real `DistillationProgram` on a `MemoryCluster`, in a temporary folder.
@@ -90,7 +93,7 @@ final class MemoryRun {
   /// - Returns: false if it was killed.
   private func start(killedAfter limit: Int) async throws -> Bool {
     starts += 1
-    let opened = try OpenedRun(folder: folder)
+    let opened = try OpenedRun(folder: folder, format: .run)
     let store = opened.store
     defer { store.close() }
     // The process is killed here, but not the machine.

@@ -1,10 +1,11 @@
-import ComdDomain
-import ComdLocks
+import ComdMessages
+import ComdPlatform
 import ComdSettings
 import ComdStore
-import ComdTasks
+import ComdTask
+import ComdTaskRules
 
-@testable import ComdRecipes
+@testable import ComdLabeling
 
 /// The predictions about the first images of `TinyInputs`, with an output in memory. The student
 /// sees each image's hidden value, but not the teacher's noise.

@@ -1,5 +1,6 @@
-import ComdDistillation
-import ComdDomain
+import ComdMessages
+import ComdShapes
+import ComdSharedRules
 
 extension Job {
   var role: ModelRole { label.array.role }

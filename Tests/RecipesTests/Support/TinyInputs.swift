@@ -1,7 +1,7 @@
 import ClusterFixtures
 import ComdBlobStore
-import ComdDomain
 import ComdFormats
+import ComdMessages
 import ComdSettings
 import Foundation
 import TestSupport

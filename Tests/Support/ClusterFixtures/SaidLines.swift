@@ -1,4 +1,4 @@
-import ComdLocks
+import ComdPlatform
 public import Logging
 
 /// Captures log lines, in order.

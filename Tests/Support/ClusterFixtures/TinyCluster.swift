@@ -1,11 +1,11 @@
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ModelTools
-import ComdModelTypes
 import ComdShapes
-import ShapesTraining
 import ComdTransformer
+import Foundation
+import ModelTools
+import ShapesTraining
 
 /// A minimal cluster in its own folder: Shapes images and questions, and untrained models with
 /// random weights.

@@ -1,10 +1,9 @@
-import ComdDomain
-import Foundation
 import ComdKernels
-import ComdWireFormat
+import ComdMessages
+import ComdWire
+import Foundation
 import RandomMessages
 import TestSupport
-import ComdTransport
 
 /// A worker with a valid key that violates the protocol. `scripts/hostile.py` runs it against a
 /// small run, whose student must not change.

@@ -1,5 +1,5 @@
-package import ComdDomain
-package import ComdWireFormat
+package import ComdMessages
+package import ComdWire
 import TestSupport
 
 /// Generates random protocol messages, including edge cases: empty strings, U+0000, four-byte

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// A seeded generator of random domain values.
 public protocol RandomValues {

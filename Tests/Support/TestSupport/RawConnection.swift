@@ -1,4 +1,4 @@
-import ComdExecutors
+import ComdPlatform
 import Foundation
 
 /// A connection to a local server, over which a test can send arbitrary bytes.

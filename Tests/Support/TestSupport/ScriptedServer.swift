@@ -1,5 +1,5 @@
+import ComdPlatform
 import Foundation
-import ComdLocks
 
 /// A local OpenAI-compatible server with scripted responses, valid or invalid.
 public final class ScriptedServer: Sendable {

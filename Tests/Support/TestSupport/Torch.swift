@@ -1,4 +1,4 @@
-import ComdExecutors
+import ComdPlatform
 import Foundation
 
 /// The variables with which the PyTorch engine of this repository starts; nil if its packages are

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 extension Turn {
   /// A turn whose prompt is one user message.

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 // Worker IDs and answers for tests that run without a cluster.
 

@@ -1,8 +1,7 @@
-import ComdDomain
 import TestSupport
 import Testing
 
-@testable import ComdExchangePlan
+@testable import ComdMessages
 @testable import ComdWorkerCore
 
 @Suite("The data that a member receives for a step")
@@ -72,8 +71,8 @@ struct MemberMachineTests {
         sent
           == (gradientFormat == .f32
             ? [
-              "state(ComdDomain.StatePart.weights, step: 1) 0 -1",
-              "state(ComdDomain.StatePart.weights, step: 1) 1 -1",
+              "state(ComdMessages.StatePart.weights, step: 1) 0 -1",
+              "state(ComdMessages.StatePart.weights, step: 1) 1 -1",
             ]
             : ["change(step: 1) 0 10", "change(step: 1) 1 11"]))
     }

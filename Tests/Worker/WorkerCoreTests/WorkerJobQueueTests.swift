@@ -1,7 +1,7 @@
-import ComdDomain
+import ComdMessages
+import ComdWorkerCore
 import TestSupport
 import Testing
-import ComdWorkerCore
 
 @Suite("A worker's queue")
 struct WorkerDeskTests {

@@ -1,6 +1,6 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import Foundation
 import Logging
 import TestSupport
 import Testing

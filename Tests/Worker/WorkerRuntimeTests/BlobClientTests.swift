@@ -1,11 +1,10 @@
-import ComdDomain
-import Foundation
 import ComdBlobStore
+import ComdMessages
+import ComdWire
+import Foundation
 import Logging
-import ComdWireFormat
 import TestSupport
 import Testing
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

@@ -1,7 +1,7 @@
-import ComdDomain
 import ComdKernels
+import ComdMessages
+import ComdWire
 import Testing
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

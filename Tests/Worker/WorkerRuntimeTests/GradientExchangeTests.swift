@@ -1,10 +1,8 @@
-import ComdDomain
-import ComdExchangePlan
 import ComdKernels
+import ComdMessages
+import ComdWire
 import Logging
-import ComdWireFormat
 import Testing
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

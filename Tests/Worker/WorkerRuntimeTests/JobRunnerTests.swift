@@ -1,12 +1,12 @@
 import ClusterFixtures
-import ComdDomain
-import Foundation
 import ComdBlobStore
 import ComdKernels
+import ComdMessages
+import ComdTransformer
+import ComdWire
+import Foundation
 import Logging
 import Testing
-import ComdTransformer
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

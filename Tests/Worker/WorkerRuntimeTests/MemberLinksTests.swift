@@ -1,10 +1,9 @@
-import ComdDomain
 import ComdBlobStore
-import Logging
-import ComdWireFormat
-import Testing
-import ComdTransport
+import ComdMessages
+import ComdWire
 import ComdWorkerCore
+import Logging
+import Testing
 
 @testable import ComdWorkerRuntime
 

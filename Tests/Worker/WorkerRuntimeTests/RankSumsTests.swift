@@ -1,6 +1,5 @@
-import ComdDomain
-import ComdExchangePlan
 import ComdKernels
+import ComdMessages
 import Testing
 
 @testable import ComdWorkerRuntime

@@ -1,5 +1,5 @@
-import ComdDomain
 import ComdKernels
+import ComdMessages
 import TestSupport
 import Testing
 

@@ -1,6 +1,6 @@
-import Measurements
-import ComdDomain
+import ComdMessages
 import Logging
+import Measurements
 import Testing
 
 @testable import ComdWorkerRuntime

@@ -1,11 +1,9 @@
+import ComdBackends
 import ComdBlobStore
-import ComdChatTemplates
-import ComdDomain
+import ComdChat
 import ComdFormats
-import ComdInference
 import ComdKernels
-import ComdPromptEncoding
-import ComdTorch
+import ComdMessages
 import ComdTransformer
 import Foundation
 import TestSupport

@@ -1,15 +1,13 @@
-import ComdDomain
-import ComdExchangePlan
-import ComdFormats
-import Foundation
 import ComdBlobStore
+import ComdFormats
 import ComdKernels
+import ComdMessages
+import ComdTransformer
+import ComdWire
+import Foundation
 import Logging
 import TestSupport
 import Testing
-import ComdWireFormat
-import ComdTransformer
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

@@ -1,7 +1,7 @@
 import ComdBlobStore
-import TestSupport
+import ComdMessages
 import ComdTransformer
-import ComdDomain
+import TestSupport
 import Testing
 
 @testable import ComdWorkerRuntime

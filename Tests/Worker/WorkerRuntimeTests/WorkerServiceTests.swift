@@ -1,7 +1,7 @@
+import ComdWire
 import Foundation
 import Logging
 import Testing
-import ComdTransport
 
 @testable import ComdWorkerRuntime
 

@@ -1,8 +1,8 @@
 """The PyTorch engine: the child process in which comd runs a model on one device.
 
-The program starts it as `python -m comd._engine`, and `Sources/Engine/Torch` is its other side.
-It computes gradients, answers and logprobs. The order of samples, the all-reduce, the optimizer and
-the checkpoints stay in the program, so a child that dies loses no training state.
+The program starts it as `python -m comd._engine`, and `Sources/Engine/Backends/Torch` is its other
+side. It computes gradients, answers and logprobs. The order of samples, the all-reduce, the
+optimizer and the checkpoints stay in the program, so a child that dies loses no training state.
 
 No code here depends on the family of a model.
 

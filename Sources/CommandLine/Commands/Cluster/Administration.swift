@@ -2,6 +2,8 @@ import ArgumentParser
 import Comd
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
+import ComdPlatform
+import ComdSharedSteps
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -44,7 +46,7 @@ struct Pause: AsyncParsableCommand {
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.pause)
-    log("paused; continue with `comd resume --dir \(place.folder)`")
+    log("paused; continue with `comd resume --dir \(shellWord(place.folder))`")
   }
 }
 
@@ -130,7 +132,7 @@ struct Revoke: AsyncParsableCommand {
         guard case .notRunning = error else { throw error }
         throw ComdError.failed(
           "\(error). To revoke a key now, pass the keys folder: "
-            + "comd revoke \(worker) --keys FOLDER")
+            + "comd revoke \(shellWord(worker)) --keys FOLDER")
       }
     }
     log("\(worker) is revoked")

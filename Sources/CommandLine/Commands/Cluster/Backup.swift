@@ -1,5 +1,6 @@
 import ArgumentParser
 import Comd
+import ComdSharedSteps
 import ComdStore
 
 struct Backup: AsyncParsableCommand {
@@ -20,7 +21,7 @@ struct Backup: AsyncParsableCommand {
   func run() async throws {
     let progress = terminal.progress("copying", unit: "files", total: nil)
     var files = 0
-    try RunStore.backup(of: place.folder, to: target) { done, _ in
+    try RunStore.backup(of: place.folder, to: target, format: .run) { done, _ in
       files = done
       progress.update(done)
     }

@@ -1,8 +1,11 @@
 import ArgumentParser
 import Comd
 import ComdCoordinatorRuntime
-import Foundation
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import ComdSharedSteps
+import Foundation
 import Logging
 
 struct Init: ParsableCommand {
@@ -59,16 +62,21 @@ struct Init: ParsableCommand {
     let keys = folder + "/keys"
     let before = KeyRing.knownControl(folder: keys)
     let host = host ?? before.flatMap(hostName) ?? "127.0.0.1"
-    // An earlier version may have written an unusable host into the access files.
-    try requireReachable("--host", host: host)
     warnIfUnreachable(host, settings.coordinator, of: file)
     func endpoint(_ listening: Endpoint) -> String {
       Endpoint(host: host, port: listening.port).zeroMQ
     }
     let control = endpoint(settings.coordinator.control)
+    let ports = settings.coordinator
+    if let notice = try KeyRing.replaceIfReceived(
+      folder: keys, host: host, ports: ports, format: .run)
+    {
+      log("comd: \(notice)")
+    }
     let ring = try KeyRing.make(
       folder: keys, workers: names, control: control,
       bulk: endpoint(settings.coordinator.bulk))
+    ring.recordAsOwn(.everyCopy)
     if facts.json {
       try printJSON(
         Written(config: file, workers: names.map { ring.accessPath(worker: $0) }))
@@ -85,7 +93,8 @@ struct Init: ParsableCommand {
     let command = isLoopback(host: host) ? "run" : "coordinator"
     log(
       isNew
-        ? "next: set models and data in \(file), then `comd \(command) --config \(file) --dir RUN`"
+        ? "next: set models and data in \(file), then "
+          + "`comd \(command) --config \(shellWord(file)) --dir RUN`"
         : "next: copy each access file to its worker's machine")
   }
 

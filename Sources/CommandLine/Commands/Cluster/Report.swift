@@ -1,8 +1,9 @@
 import ArgumentParser
 import Comd
 import ComdCoordinatorRuntime
-import Foundation
+import ComdSharedSteps
 import ComdStore
+import Foundation
 
 struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(

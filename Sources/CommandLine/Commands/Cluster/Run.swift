@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
-import ComdExecutors
+import ComdPlatform
 import ComdSettings
-import ComdRecipes
 import ComdStore
+import ComdTask
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -58,12 +58,9 @@ struct RunCommand: AsyncParsableCommand {
     options.defaults.workers = workers
     if file.config == nil, options.teacher.model.isEmpty, options.images == nil {
       if let earlier = others.resultsFrom {
-        // The config file of an earlier version has keys that are gone.
-        let isCurrent = (try? RunStore(reading: earlier)) != nil
-        let alternative = ", or name its config file: `\(retrainingCommand(after: earlier))`"
         throw ComdError.invalidInput(
-          "--results-from copies answers, but no options. Repeat the options of that run"
-            + (isCurrent ? alternative : ""))
+          "--results-from copies answers, but no options. Repeat the options of that run, or name "
+            + "its config file: `\(retrainingCommand(after: earlier))`")
       }
       throw ComdError.invalidInput(
         "pass either --config, or --teacher and --images. To resume a run or to change its "

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Comd
-import ComdDashboard
-import Foundation
+import ComdMessages
 import ComdSettings
+import Foundation
 
 struct ShowDashboard: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -18,7 +18,7 @@ struct ShowDashboard: AsyncParsableCommand {
       """)
 
   @OptionGroup var place: RunFolderOption
-  @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
+  @Option(help: "The address to listen on.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
   @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))
   var exitWith: Int32?
@@ -48,7 +48,7 @@ struct ShowDashboard: AsyncParsableCommand {
         if parent == nil {
           printFact(address)
         } else {
-          log("comd: watch the run at \(address.prefix { $0 != "#" })")
+          log("comd: watch the run at \(server.loggable(address))")
         }
       }
     }

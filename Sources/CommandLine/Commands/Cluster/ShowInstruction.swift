@@ -1,7 +1,9 @@
 import ArgumentParser
 import Comd
 import ComdCoordinatorRuntime
-import ComdDomain
+import ComdMessages
+import ComdOpenEnded
+import ComdSharedSteps
 import ComdStore
 
 struct ShowInstruction: AsyncParsableCommand {

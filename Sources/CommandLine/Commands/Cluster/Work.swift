@@ -1,12 +1,12 @@
 import ArgumentParser
 import Comd
-import ComdDomain
-import ComdExecutors
-import Foundation
 import ComdKernels
+import ComdMessages
+import ComdPlatform
 import ComdSettings
-import ComdTransport
+import ComdWire
 import ComdWorkerRuntime
+import Foundation
 
 struct Work: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -31,7 +31,7 @@ struct Work: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       "Use the external engine configured under `engine` in this file.",
-      discussion: "A YAML file with `serve`, `train` or both; see docs/endpoints.md.",
+      discussion: "A YAML file with `serve`, `train` or both; see docs/gpu.md.",
       valueName: "file"),
     completion: .file())
   var engine: String?
@@ -57,7 +57,10 @@ struct Work: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       "The host name or address at which other workers reach this machine.",
-      discussion: "Needed behind NAT (default: the address from which it connects).",
+      discussion: """
+        Needed behind NAT or a tunnel (default: the address from which it connects). Without it, a \
+        worker whose coordinator is at a loopback address accepts only local connections.
+        """,
       valueName: "host"))
   var advertise: String?
   @Option(
@@ -125,13 +128,13 @@ struct Work: AsyncParsableCommand {
         continue
       }
       if let end { return end }
-      log("comd: the access file has new keys; restarting with them")
+      log("comd: the access file has changed; restarting with it")
     }
   }
 
   /// Follows the access file if it lists new endpoints for the same coordinator.
   ///
-  /// - Returns: nil if its keys have changed.
+  /// - Returns: nil if its keys have changed, or the worker has to listen at another address.
   private func serve(_ first: AccessFile, _ leave: Signal, _ engine: EngineSettings?) async throws
     -> WorkerEnd?
   {
@@ -156,7 +159,10 @@ struct Work: AsyncParsableCommand {
           guard let new = try? AccessFile(reading: access), new != known else { continue }
           known.control = new.control
           known.bulk = new.bulk
-          if new != known { return nil }
+          let hosts = [first, new].map {
+            listeningHost(coordinator: $0.control, advertised: advertise)
+          }
+          if new != known || hosts[0] != hosts[1] { return nil }
           moved.yield(new)
         }
       })

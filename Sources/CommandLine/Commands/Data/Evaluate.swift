@@ -1,8 +1,7 @@
 import ArgumentParser
 import Comd
-import ComdDatasets
-import ComdDomain
-import ComdEvaluation
+import ComdData
+import ComdMessages
 import Foundation
 
 struct Evaluate: AsyncParsableCommand {
@@ -96,7 +95,7 @@ struct Evaluate: AsyncParsableCommand {
   }
 
   private func scored(_ items: [EvaluationItem], _ file: String) throws -> ScoredAnswers {
-    let known = try readPredictions(file)
+    let known = try readAnswers(file)
     let replies = items.map { known[$0.name] }
     let missing = replies.count { $0 == nil }
     if missing > 0 { log("comd: \(missing) questions have no prediction and count as wrong") }
@@ -108,11 +107,12 @@ struct Evaluate: AsyncParsableCommand {
   }
 
   private func ask(
-    _ path: String, named name: String, _ set: ComdDatasets.EvaluationSet, _ questions: String
+    _ path: String, named name: String, _ set: ComdData.EvaluationSet, _ questions: String
   ) async throws -> [ScoredAnswers] {
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
     let model = try EvaluatedModel(
-      path, template: conversation, features: features, computing.options, terminal)
+      path, beside: self.model, template: conversation, features: features, computing.options,
+      terminal)
     let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
     let given = try await model.answer(
       set, as: name, system: systemPrompt, maxTokens: maxTokens, to: file)
@@ -174,46 +174,4 @@ func distinctNames(ofModels models: [String]) -> [String] {
     let earlier = names[..<place].count { $0 == names[place] }
     return earlier == 0 ? names[place] : "\(names[place]) (\(earlier + 1))"
   }
-}
-
-/// Reads answers, keyed by question name.
-///
-/// - Throws: `ComdError` with the line of the first invalid record.
-func readPredictions(_ file: String) throws -> [String: String] {
-  struct Record: Decodable {
-    /// A string or an integer.
-    struct Name: Decodable {
-      var text: String
-      init(from decoder: any Decoder) throws {
-        let value = try decoder.singleValueContainer()
-        text = try (try? value.decode(Int.self))?.description ?? value.decode(String.self)
-      }
-    }
-    var id: Name?
-    var questionID: Name?
-    var answer: String?
-    var text: String?
-    enum CodingKeys: String, CodingKey {
-      case id, answer, text
-      case questionID = "question_id"
-    }
-  }
-  var answers: [String: String] = [:]
-  let text = String(decoding: try Data(contentsOf: URL(filePath: file)), as: UTF8.self)
-  let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
-  for (index, line) in lines.enumerated() where line.contains(where: { !$0.isWhitespace }) {
-    guard let record = try? JSONDecoder().decode(Record.self, from: Data(line.utf8)),
-      let name = record.id ?? record.questionID, let answer = record.answer ?? record.text
-    else {
-      throw ComdError.failed(
-        "\(file), line \(index + 1): id (or question_id) and answer (or text) expected"
-      )
-    }
-    let earlier = answers.updateValue(answer, forKey: name.text)
-    guard earlier == nil || earlier == answer else {
-      throw ComdError.failed(
-        "\(file), line \(index + 1): a second, different answer to question \(name.text)")
-    }
-  }
-  return answers
 }

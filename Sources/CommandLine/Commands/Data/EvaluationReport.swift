@@ -1,9 +1,8 @@
 import Comd
 import ComdCoordinatorRuntime
-import ComdDatasets
-import ComdDistillation
-import ComdDomain
-import ComdEvaluation
+import ComdData
+import ComdMessages
+import ComdSharedSteps
 import Foundation
 
 /// One model's answers under one scoring method.
@@ -84,7 +83,7 @@ struct EvaluationFacts: Encodable {
   var truncated: Int
   var notes: [String]
 
-  init(_ row: ScoredAnswers, _ set: ComdDatasets.EvaluationSet, name: String, questions: String) {
+  init(_ row: ScoredAnswers, _ set: ComdData.EvaluationSet, name: String, questions: String) {
     mmeScore = row.mmeScore
     metric = metricName(of: set.items)
     exactMatching = row.tally.exactMatching.accuracy
@@ -111,7 +110,7 @@ struct EvaluationFacts: Encodable {
 ///
 /// - Parameter columns: the paper's table columns for this benchmark; nil if it has none.
 func evaluationText(
-  _ rows: [ScoredAnswers], _ set: ComdDatasets.EvaluationSet, columns: [String]?
+  _ rows: [ScoredAnswers], _ set: ComdData.EvaluationSet, columns: [String]?
 ) -> String {
   let items = set.items
   let count = items.count { $0.rotationOf == nil }

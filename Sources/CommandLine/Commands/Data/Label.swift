@@ -1,11 +1,11 @@
 import ArgumentParser
 import Comd
-import ComdDistillation
-import ComdExecutors
+import ComdLabeling
+import ComdPlatform
+import ComdSettings
+import ComdTaskRules
 import Foundation
 import Logging
-import ComdSettings
-import ComdTasks
 
 struct Label: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

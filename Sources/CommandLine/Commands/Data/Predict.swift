@@ -1,7 +1,7 @@
 import ArgumentParser
 import Comd
+import ComdTaskRules
 import Foundation
-import ComdTasks
 
 struct Predict: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -86,20 +86,26 @@ struct Predict: AsyncParsableCommand {
     let destination = try PredictionOutput(
       out ?? "\(scratch?.path ?? "")/answers.jsonl", format: output.format)
     let inputs = ImageInputs(images)
+    let earlier = try EarlierOptions(ofPredictions: destination.predictions)
+    var options = computing.options
+    options.precision = options.precision ?? earlier.precision
     var request = PredictionPlan.Request()
+    request.maxTokens = answering.maxTokens ?? earlier.maxTokens
     request.task = try ImageTask(
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
-      maxTokens: answering.maxTokens)
-    request.maxTokens = answering.maxTokens
+      maxTokens: request.maxTokens)
     request.calibrates = answering.calibration
     request.maxRequests = teacher.maxTeacherRequests
     request.imageOptions = answering.imageOptions
     request.files = (inputs, destination.predictions)
     var fallback = try teacher.make(keepingIn: teacherAnswersFile(beside: destination.predictions))
     fallback?.stopsOnFailure = true
+    if teacher.agreement == nil, let agreement = earlier.agreement {
+      fallback?.agreement = agreement
+    }
     let plan = try PredictionPlan(
       fallback == nil ? teacher.endpoint.teacher(model, "the model's URL") : Teacher(model),
-      asked: request, options: computing.options, fallback: fallback, terminal)
+      asked: request, options: options, fallback: fallback, terminal)
     let placement: PredictionPlan.Placement =
       workers.map { .localWorkers($0) } ?? cluster.map { .cluster(config: $0) } ?? .thisProcess
     do {

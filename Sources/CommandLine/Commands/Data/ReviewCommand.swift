@@ -1,9 +1,9 @@
 import ArgumentParser
 import Comd
-import ComdDashboard
-import ComdExecutors
-import Foundation
+import ComdMessages
+import ComdPlatform
 import ComdSettings
+import Foundation
 
 struct ReviewCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -39,7 +39,7 @@ struct ReviewCommand: AsyncParsableCommand {
   var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions
   @OptionGroup var device: DeviceOption
-  @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
+  @Option(help: "The address to listen on.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
 
   func validate() throws {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Comd
+import ComdBasics
 import ComdFormats
-import ComdModelTypes
 import ComdTransformer
 
 struct Assemble: ParsableCommand {

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Comd
 import ComdFormats
-import Foundation
-import ComdRecipes
-import ComdTasks
+import ComdSharedSteps
+import ComdTaskRules
 import ComdTransformer
+import Foundation
 
 /// The dtype of stored weights.
 enum StoredAs: String, CaseIterable, ExpressibleByArgument {
@@ -96,14 +96,22 @@ struct Convert: ParsableCommand {
       try model.save(
         gguf: out + "/model.gguf", mmproj: out + "/mmproj.gguf", precision: precision.precision)
     }
-    // A student keeps its task, and the list of its training images.
+    if to != .gguf { try keepStudentFiles() }
+    printFact(out)
+  }
+
+  /// A student keeps its task, and the list of its training images.
+  private func keepStudentFiles() throws {
     let folder = try ModelSource.path(of: source, terminal)
-    for name in [TaskCard.fileName, TrainedImages.fileName] where to != .gguf {
+    for name in [TaskCard.fileName, TrainedImages.idFileName] {
       guard let content = FileManager.default.contents(atPath: folder + "/" + name) else {
         continue
       }
       try write(content, toFile: out + "/" + name)
     }
-    printFact(out)
+    // The source may have found its list in its own folder or in its run's.
+    let images = try TrainedImages.read(ofModelAt: folder)
+    if try TrainedImages.read(ofModelAt: out) == images { return }
+    if let warning = try TrainedImages.attach(images, toModelAt: out) { terminal.warning(warning) }
   }
 }

@@ -1,13 +1,13 @@
-import ComdRecipes
 import ArgumentParser
-import ComdBlobStore
 import Comd
+import ComdBlobStore
 import ComdCoordinatorRuntime
-import ComdDomain
-import Foundation
+import ComdMessages
+import ComdSharedSteps
 import ComdStore
 import ComdTransformer
 import ComdWorkerRuntime
+import Foundation
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -15,7 +15,7 @@ struct Export: ParsableCommand {
     discussion: """
       A classifier is written as one ONNX file, which takes decoded pixels of any size, and \
       resizes and normalizes them. In Python, `comd.load` runs it without this program. See \
-      docs/onnx.md.
+      docs/predict.md.
 
       With --dir, this command exports the latest checkpoint of a run that is still training. Pass \
       the student that the run started from as --model. A finished run needs no export, because \
@@ -133,7 +133,10 @@ struct Export: ParsableCommand {
       // A checkpoint holds only the trained parts; the others are those of the previous student.
       let isStored = try ModelManifest(parsing: blobs.read(plan.model)).files
         .allSatisfy { blobs.has($0.sha256) }
-      let base = try isStored ? folder(ofStudent: plan.model) : ModelSource.path(of: base, terminal)
+      let base =
+        try isStored
+        ? folder(ofStudent: plan.model)
+        : initialStudent(ModelSource.path(of: base, terminal), as: plan.model, inRun: dir)
       student = try ComdWorkerRuntime.student(of: plan, at: checkpoint, base: base) {
         try blobs.read($0)
       }
@@ -151,6 +154,9 @@ struct Export: ParsableCommand {
     if let template = try view.chatTemplate() {
       try write(Data(template.utf8), toFile: out + "/chat_template.jinja")
     }
+    let images = try view.images(trainedOnThrough: plan.training.iteration)
+      .union(model.map(TrainedImages.read) ?? [])
+    if let warning = try TrainedImages.attach(images, toModelAt: out) { terminal.warning(warning) }
     let written = Written(
       folder: out, iteration: plan.training.iteration, step: step, stepsTotal: plan.stepsTotal)
     try facts.show(written, or: "\(out): \(plan.training), step \(step) of \(plan.stepsTotal)")

@@ -1,17 +1,14 @@
 import ArgumentParser
-import ComdBlobStore
-import ComdChatTemplates
 package import Comd
-import ComdDomain
+import ComdBackends
+import ComdBasics
+import ComdBlobStore
+import ComdChat
 import ComdFormats
-import Foundation
-import ComdInference
-import ComdJSON
-import Logging
-import ComdPromptEncoding
-import ComdSchemas
-import ComdTorch
+import ComdMessages
 import ComdTransformer
+import Foundation
+import Logging
 
 struct Generate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -135,11 +132,8 @@ struct Generate: AsyncParsableCommand {
 
   /// The text of a valid schema.
   private func readSchema(_ path: String) throws -> String {
-    guard let bytes = FileManager.default.contents(atPath: path).map([UInt8].init) else {
-      throw ComdError.invalidInput("--schema: \(path) is not a readable file")
-    }
     do {
-      let (schema, document) = try JSONSchema.read(file: bytes)
+      let (schema, document) = try JSONSchema.read(file: JSONSchema.contents(ofFile: path))
       if !schema.isEnforced {
         log(
           "comd: decoding does not enforce the patterns, formats, sets, tuples and maps of \(path)")

@@ -1,12 +1,13 @@
 import ArgumentParser
 import Comd
-import ComdDomain
+import ComdBasics
 import ComdFormats
-import Foundation
 import ComdKernels
-import ComdModelTypes
+import ComdMessages
+import ComdSharedSteps
 import ComdTransformer
 import ComdWorkerRuntime
+import Foundation
 
 struct ModelInformation: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 public import ArgumentParser
 package import Comd
-package import ComdDomain
-import ComdExecutors
-import Foundation
+package import ComdMessages
+import ComdPlatform
 import ComdSettings
+import Foundation
 
 /// Threading and precision options.
 package struct ComputeOptions: ParsableArguments {

@@ -1,16 +1,15 @@
 import ArgumentParser
-import ComdBlobStore
-import ComdChatServer
-import ComdChatTemplates
 import Comd
-import ComdDomain
+import ComdBackends
+import ComdBasics
+import ComdBlobStore
+import ComdChat
 import ComdFormats
-import Foundation
-import ComdInference
-import ComdJSON
-import ComdTasks
-import ComdTorch
+import ComdMessages
+import ComdServer
+import ComdTaskRules
 import ComdTransformer
+import Foundation
 
 struct Serve: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

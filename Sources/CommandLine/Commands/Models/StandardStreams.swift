@@ -1,9 +1,10 @@
-import ComdBlobStore
 import Comd
-import ComdDomain
+import ComdBasics
+import ComdBlobStore
+import ComdMessages
+import ComdSharedSteps
+import ComdTaskRules
 import Foundation
-import ComdJSON
-import ComdTasks
 
 /// `comd serve --stdio`: answers a student's task over standard input and output, for the process
 /// that started it. The Python module's `load` uses it.

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The effects of one event.
 struct Effects {

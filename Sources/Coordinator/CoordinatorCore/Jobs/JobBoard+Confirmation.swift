@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// Selects the results that a second worker must confirm. The selection depends on the seed and the
 /// request's address, so it survives restarts. Workers do not get the seed and cannot predict it.

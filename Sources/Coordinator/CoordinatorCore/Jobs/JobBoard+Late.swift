@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Stragglers: jobs that take longer than usual.
 

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The number of jobs in each state, and of events since the coordinator started.
 struct JobCounts: Hashable, Sendable {

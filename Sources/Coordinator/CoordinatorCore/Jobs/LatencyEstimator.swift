@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Estimates the latency of one model's jobs, on one worker or on all. A sample is the time from
 /// lease to result, in seconds, divided by the answer's token limit.

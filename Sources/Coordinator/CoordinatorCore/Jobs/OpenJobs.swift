@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 import HeapModule
 
 /// The queue of jobs that wait for a worker, indexed so that picking one needs no scan.

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Distinguishes transient failures from permanent ones. It records the failures of one task that
 /// several workers try: a training run, or the jobs of a model.

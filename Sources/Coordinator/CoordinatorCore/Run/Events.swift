@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// An input to the run's state machine.
 ///

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The settings on which the state machine's decisions depend. They are the same after a restart.
 public struct MachineSettings: Hashable, Sendable {
@@ -17,7 +17,7 @@ public struct MachineSettings: Hashable, Sendable {
   /// fraction, and more than `alwaysToleratedFailures`, are.
   public var toleratedFailureShare = 0.01
   /// The protocol version that workers have to use.
-  public private(set) var protocolVersion = ComdDomain.protocolVersion
+  public private(set) var protocolVersion = ComdMessages.protocolVersion
   /// The models that endpoints serve. No other worker is given their jobs.
   public var servedModels: [Digest] = []
   /// The engine that workers need.

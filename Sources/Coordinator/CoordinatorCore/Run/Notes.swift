@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// An event for the operator's log, with its reason.
 public enum Note: Hashable, Sendable, CustomStringConvertible {

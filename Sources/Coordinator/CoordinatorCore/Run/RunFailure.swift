@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// A worker that could not do its part, and why.
 public struct WorkerFailure: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // When a run aborts, with a reason, instead of retrying forever.
 

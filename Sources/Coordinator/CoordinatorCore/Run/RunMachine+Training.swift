@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Runs a training plan: on all workers with data parallelism, or as one job for an external
 // trainer.

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The state machine that makes the cluster's decisions: which workers take part, which worker gets
 /// which job, and when a training step is committed.

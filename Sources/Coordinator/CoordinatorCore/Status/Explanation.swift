@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The subjects of `comd explain`.
 public enum ExplanationSubject: Hashable, Sendable {

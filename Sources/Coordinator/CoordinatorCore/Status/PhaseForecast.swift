@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The work that a recipe expects a phase to take.
 public struct PhaseForecast: Hashable, Sendable {

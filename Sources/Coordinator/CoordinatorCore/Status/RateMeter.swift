@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The mean rate at which jobs end, over a window of the latest samples.
 ///

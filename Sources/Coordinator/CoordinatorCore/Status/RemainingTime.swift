@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The estimate of how long a live run still takes.
 ///

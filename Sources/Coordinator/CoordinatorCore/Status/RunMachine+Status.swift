@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
   case waiting(QuorumWait)

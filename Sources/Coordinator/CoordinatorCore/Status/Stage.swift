@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A part of a phase that has its own progress bar, such as one list of requests.
 ///

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// The status of a run, for people and scripts: `comd status --json` prints it in snake case.
 public struct StatusReport: Codable, Sendable {

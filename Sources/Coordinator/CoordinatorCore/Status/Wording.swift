@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Descriptions of Domain's types, used in notes and explanations.
 

@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// New blobs that the run has asked a worker for.
 public enum AwaitedUpload: Hashable, Sendable {

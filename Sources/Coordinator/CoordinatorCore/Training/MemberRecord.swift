@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A worker's reliability record across training runs, keyed by name. A process can leave and
 /// rejoin at will, but its name is bound to its key.

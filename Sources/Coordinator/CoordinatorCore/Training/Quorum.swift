@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// Why the next training step is not open.
 public enum QuorumWait: Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,4 @@
-public import ComdDomain
-import ComdExchangePlan
+public import ComdMessages
 
 /// A straggler: a member that slows training down by more than it contributes.
 public struct SlowMember: Hashable, Sendable {

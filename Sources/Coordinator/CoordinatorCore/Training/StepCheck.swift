@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Compares a step's gradients as computed by several members, to detect silent data corruption.
 ///

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Estimates the step timeout from earlier steps.
 ///

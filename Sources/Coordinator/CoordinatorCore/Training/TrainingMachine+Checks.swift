@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Steps that are computed twice, to find faulty workers.
 

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Votes that contradict each other.
 

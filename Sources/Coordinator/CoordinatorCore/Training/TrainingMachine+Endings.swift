@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Export of the finished student, and messages that have to be repeated.
 

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 // Which workers can connect to each other. All members of a step exchange data, so two workers with
 // a broken link between them are never members of the same step.

@@ -1,5 +1,4 @@
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 // Workers' reports about their copies of the training state.
 

@@ -1,5 +1,4 @@
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 // Which workers take part in a step, which shards they keep, and which ranks they compute.
 

@@ -1,5 +1,4 @@
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 // The decisions of a training run: opening, checking and committing steps.
 

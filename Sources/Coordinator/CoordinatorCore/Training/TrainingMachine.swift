@@ -1,5 +1,4 @@
-import ComdDomain
-import ComdExchangePlan
+import ComdMessages
 
 /// The state machine of one data-parallel training run: which worker takes part in which step,
 /// which shards it keeps, and when a step is committed.

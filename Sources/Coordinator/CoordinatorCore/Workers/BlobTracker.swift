@@ -1,4 +1,4 @@
-public import ComdDomain
+public import ComdMessages
 
 /// Tracks which workers have which blobs, from their announcements and requests, and chooses the
 /// sources for a worker that wants a blob.

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Which workers may compute which models.
 ///

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// Decides which workers take part and which of them gets which job.
 ///

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// The clock for all timeouts. It stops while the coordinator's own loop is stalled.
 ///

@@ -1,4 +1,4 @@
-import ComdDomain
+import ComdMessages
 
 /// A worker whose hello was accepted.
 struct JoinedWorker: Sendable {

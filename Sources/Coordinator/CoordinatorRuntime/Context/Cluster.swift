@@ -1,5 +1,5 @@
 package import ComdCoordinatorCore
-package import ComdDomain
+package import ComdMessages
 
 /// What computes for a recipe: the coordinator with its workers, or in tests a few lines in memory.
 ///

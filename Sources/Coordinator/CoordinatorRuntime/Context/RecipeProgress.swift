@@ -1,5 +1,5 @@
 package import ComdCoordinatorCore
-import ComdLocks
+import ComdPlatform
 
 /// What the status displays about a recipe's progress, besides its phase and its jobs. It has no
 /// effect on the run.

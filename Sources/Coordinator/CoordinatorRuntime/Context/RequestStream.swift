@@ -1,5 +1,5 @@
 package import ComdCoordinatorCore
-package import ComdDomain
+package import ComdMessages
 import ComdStore
 
 /// Sends requests to a cluster a window at a time, and returns their replies as they arrive.
@@ -174,6 +174,7 @@ package final class RequestStream {
       }
     }
     try context.store.discard(outdated)
+    try context.store.adoptCarriedAnswers(for: new.map { ($0.address, $0.request) })
     return new
   }
 

@@ -1,6 +1,6 @@
 import ComdBlobStore
 package import ComdCoordinatorCore
-package import ComdDomain
+package import ComdMessages
 
 /// Requests of one `JobArray`. Each is built only when it is about to be sent.
 package struct Requests {

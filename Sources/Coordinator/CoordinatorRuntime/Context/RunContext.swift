@@ -1,5 +1,5 @@
 package import ComdCoordinatorCore
-package import ComdDomain
+package import ComdMessages
 package import ComdStore
 
 /// Everything with which a recipe computes: phases, requests and training runs.
@@ -68,12 +68,6 @@ package final class RunContext {
   package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
     progress.update { $0.stage = nil }
     try await cluster.enter(phase, keepsJobs: keepsJobs)
-  }
-
-  /// Appends rows for later phases and for reports. A phase that is interrupted and runs again may
-  /// write them again, which has no effect.
-  package func record(_ records: [Record]) throws {
-    try store.write(records)
   }
 
   package func show(_ message: RecipeMessage) async { await cluster.show(message) }

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// An image classifier: a vision encoder whose layers are pooled into one vector of features, and a
 /// linear head for each field of the answer. Without heads, it is a feature extractor.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// Keys of a configuration file with their values, in the order in which they are written.
 typealias ConfigMembers = [(String, JSONValue)]
@@ -180,7 +180,7 @@ extension JSONValue? {
 /// - Throws: `FormatError` with line and column.
 func parseJSON(_ bytes: [UInt8], file: String) throws(FormatError) -> JSONValue {
   do {
-    return try JSONParser.parse(bytes, .strict)
+    return try JSONParser.parse(bytes, .strict, valuesMax: JSONParser.tableValuesMax)
   } catch {
     let before = bytes.prefix(error.place)
     let line = 1 + before.count { $0 == 0x0a }

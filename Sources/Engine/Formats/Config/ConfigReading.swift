@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 extension ModelConfig {
   /// Reads `config.json`, and the end tokens of `generation_config.json` if that file exists.
@@ -123,7 +122,9 @@ func visionConfig(_ config: ConfigObject, defaults: VisionConfig) throws(FormatE
 
 let activations = "quick_gelu, gelu or gelu_pytorch_tanh"
 
-/// It must not return `vision`, which Swift 6.3.1 miscompiles: see docs/log/size.md.
+/// It must not return `vision`. In a release build, Swift 6.3.1 compiles a function with typed
+/// throws that returns its own large argument to a tail call of `memcpy`, which does not restore
+/// the error register.
 func checkDimensions(of vision: VisionConfig, in config: ConfigObject) throws(FormatError) {
   guard vision.hiddenSize % vision.headCount == 0 else {
     throw config.failure(

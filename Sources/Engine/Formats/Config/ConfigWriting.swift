@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 extension ModelConfig {
   /// Writes `config.json` so that `transformers` opens the folder.

@@ -1,5 +1,4 @@
-import ComdJSON
-public import ComdModelTypes
+public import ComdBasics
 
 /// All that distinguishes one kind of decoder. The values are in `Families/`.
 public struct DecoderArchitecture: FamilyMember {

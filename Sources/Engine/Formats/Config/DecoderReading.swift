@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 /// The defaults of `transformers` for absent keys, where they differ between architectures.
 struct DecoderDefaults {

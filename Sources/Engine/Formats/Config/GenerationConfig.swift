@@ -1,4 +1,4 @@
-public import ComdJSON
+public import ComdBasics
 
 /// The defaults for generation that a model's makers chose, such as `temperature`, `top_k` and
 /// `repetition_penalty`. They are saved with the fine-tuned model, for the programs that serve it.
@@ -14,6 +14,8 @@ public struct GenerationConfig: Hashable, Sendable {
     "top_p": "general.sampling.top_p", "min_p": "general.sampling.min_p",
     "repetition_penalty": "general.sampling.penalty_repeat",
   ]
+  /// Of those, this one also applies to greedy decoding.
+  private static let penaltyKey = "repetition_penalty"
 
   /// No settings.
   public init() {}
@@ -36,7 +38,9 @@ public struct GenerationConfig: Hashable, Sendable {
       }
     }
     // `transformers` ignores them otherwise.
-    if !members.isEmpty { members.append(JSONMember(name: "do_sample", value: .bool(true))) }
+    if members.contains(where: { $0.name != Self.penaltyKey }) {
+      members.append(JSONMember(name: "do_sample", value: .bool(true)))
+    }
   }
 
   /// A setting as the file has it, unvalidated; nil if it is absent or null.
@@ -44,7 +48,9 @@ public struct GenerationConfig: Hashable, Sendable {
 
   public var ggufMetadata: [String: GGUFValue] {
     var metadata: [String: GGUFValue] = [:]
-    for (name, key) in Self.ggufKeys {
+    // GGUF has no `do_sample`, so a greedy model must not get the settings that it does not use.
+    for (name, key) in Self.ggufKeys
+    where self["do_sample"] == .bool(true) || name == Self.penaltyKey {
       let value = self[name]
       metadata[key] =
         name == "top_k"

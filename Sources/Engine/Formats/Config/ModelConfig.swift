@@ -1,4 +1,4 @@
-public import ComdModelTypes
+public import ComdBasics
 
 /// What a `config.json` describes.
 public enum ModelConfig: Hashable, Sendable {
@@ -126,7 +126,7 @@ public struct ProjectorConfig: Hashable, Sendable {
 }
 
 /// A vision-language model: image and text in, text out. Its three parts can be replaced one by
-/// one; docs/adding-a-model.md says how.
+/// one; docs/extending.md says how.
 public struct VisionLanguageConfig: Hashable, Sendable {
   public var architecture: VisionLanguageArchitecture
   /// Turns an image into features.

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// How rotary angles are scaled for long contexts.
 public enum RopeScaling: Hashable, Sendable {

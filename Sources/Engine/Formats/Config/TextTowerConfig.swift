@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// The text tower of SigLIP 2, which embeds a text in the space of the pooled image features.
 ///

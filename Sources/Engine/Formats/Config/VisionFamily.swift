@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// All that distinguishes one kind of vision encoder. The values are in `Families/`.
 public struct VisionFamily: FamilyMember {

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// All that distinguishes one kind of vision-language model, beyond its tower and its decoder. The
 /// values are in `Families/`.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 func visionLanguageConfig(
   _ config: ConfigObject, _ architecture: VisionLanguageArchitecture

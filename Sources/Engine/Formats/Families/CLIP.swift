@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // CLIP's vision encoder.
 // Source: Radford et al. 2021; transformers, `CLIPVisionConfig` and `CLIPImageProcessor`.

@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // DINOv2, without registers and without the SwiGLU of its largest model.
 // Source: Oquab et al. 2023; transformers, `Dinov2Config` and `BitImageProcessor`.

@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // Gemma 3: a decoder with a sliding window in five of six layers, and a VLM in which it reads the
 // average-pooled patches of a SigLIP tower.

@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // InternVL3, in the conversion for transformers. Its tower, InternViT, encodes tiles, whose patches
 // are merged by pixel shuffle and an MLP.

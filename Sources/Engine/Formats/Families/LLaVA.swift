@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // LLaVA: any vision encoder and any decoder, joined by one or two linear layers. `comd model
 // assemble` makes models of this family. LLaVA-NeXT also cuts an image into tiles.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 // Llama and Mistral, which is Llama with a sliding window in every layer.
 // Source: transformers, `LlamaConfig` and `MistralConfig`.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 // The text models Qwen2 and Qwen3. Qwen2 has biases on queries, keys and values; Qwen3 normalizes
 // queries and keys instead.

@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // Qwen3-VL: a tower for images at their native resolution, a projector for each of several of its
 // layers (DeepStack), and a Qwen3 decoder whose positions have three axes (M-RoPE).

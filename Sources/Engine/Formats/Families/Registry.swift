@@ -1,5 +1,4 @@
-/// The supported families, one for each file of this folder. docs/adding-a-model.md says how to add
-/// one.
+/// The supported families, one for each file of this folder. docs/extending.md says how to add one.
 let families = [
   Family(decoders: [.llama, .mistral]),
   Family(decoders: [.qwen2, .qwen3]),

@@ -1,5 +1,4 @@
-import ComdJSON
-import ComdModelTypes
+import ComdBasics
 
 // SigLIP's vision encoder, which has no class token. Only a classifier uses its pooling head.
 // Source: Zhai et al. 2023; transformers, `SiglipVisionConfig` and `SiglipImageProcessor`.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 // SmolVLM and Idefics3, the same model under two names: the first SmolVLM is an `idefics3`. Its
 // SigLIP tower encodes tiles, whose patches are merged by pixel shuffle and one linear layer.

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 // The keys that llama.cpp reads, from a model's configuration.
 

@@ -99,7 +99,29 @@ public struct Image: Hashable, Sendable {
     let status = unsafe comd_image_size(
       format.decoder, fileBytes, fileBytes.count, UInt32(side), UInt64(limit), &info)
     try check(status, info, name, fileBytes.count, limit)
+    if format.decoder == COMD_IMAGE_HEIF { try checkCodedSize(ofHEIF: fileBytes, name, limit) }
     return (format, info)
+  }
+
+  private static func checkCodedSize(ofHEIF bytes: [UInt8], _ name: String, _ limit: Int)
+    throws(FormatError)
+  {
+    let pixels: UInt64
+    do throws(MalformedHEIF) {
+      pixels = try HEIFContainer.decodedPixels(of: bytes)
+    } catch {
+      throw FormatError(
+        file: name, subject: "image", problem: .malformed(found: error.found),
+        expected: "a complete image", remedy: "replace it, or convert it to PNG or JPEG")
+    }
+    if pixels > limit { throw overLimit(pixels, name, limit) }
+  }
+
+  private static func overLimit(_ pixels: UInt64, _ name: String, _ limit: Int) -> FormatError {
+    FormatError(
+      file: name, subject: "image", problem: .overLimit(found: pixels, limit: UInt64(limit)),
+      expected: "an image of at most \(limit) pixels",
+      remedy: "the limit is in pixels: downscale the image")
   }
 
   static func check(
@@ -111,15 +133,11 @@ public struct Image: Hashable, Sendable {
       unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
     }
     let problem: FormatError.Problem
-    var expected = "a complete image"
     var remedy = "replace or remove the image"
     switch status {
     case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
     case COMD_IMAGE_OVER_LIMIT:
-      problem = .overLimit(
-        found: UInt64(info.full_width) * UInt64(info.full_height), limit: UInt64(limit))
-      expected = "an image of at most \(limit) pixels"
-      remedy = "the limit is in pixels: downscale the image"
+      throw overLimit(UInt64(info.full_width) * UInt64(info.full_height), name, limit)
     case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
     case COMD_IMAGE_UNSUPPORTED:
       problem = .unsupported(found: words)
@@ -127,6 +145,6 @@ public struct Image: Hashable, Sendable {
     default: problem = .malformed(found: words)
     }
     throw FormatError(
-      file: name, subject: "image", problem: problem, expected: expected, remedy: remedy)
+      file: name, subject: "image", problem: problem, expected: "a complete image", remedy: remedy)
   }
 }

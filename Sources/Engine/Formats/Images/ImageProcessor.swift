@@ -1,4 +1,4 @@
-internal import CComdImages
+import CComdImages
 
 /// What a vision tower reads: an image, or the tiles of one.
 public struct PixelValues: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 extension ImageProcessor {
   /// Reads the `image_processor` of `processor_config.json` or, without it,

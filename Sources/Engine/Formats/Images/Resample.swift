@@ -1,5 +1,5 @@
-internal import CComdImages
-import ComdModelTypes
+import CComdImages
+import ComdBasics
 
 /// The filters of Pillow that image processors use, with Pillow's numbers.
 public enum ResampleFilter: Int, Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// The `adapter_config.json` of a LoRA adapter in PEFT's format.
 ///

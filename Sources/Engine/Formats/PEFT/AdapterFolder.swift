@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 extension AdapterConfig {
   /// Whether the adapter's folder also holds a whole model. `transformers` then applies the adapter

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// Decodes stored elements to f32, exactly as ggml and its `gguf` Python package do.
 ///

@@ -1,4 +1,4 @@
-public import ComdModelTypes
+public import ComdBasics
 
 extension TensorEncoding {
   /// The format of the quantization, or nil for an encoding that is not quantized.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 extension TensorStore {
   /// Longer headers are rejected, as in the reference implementation.

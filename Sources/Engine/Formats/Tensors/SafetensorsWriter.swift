@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// A tensor to be written: its name and its row-major shape.
 public struct TensorShape: Hashable, Sendable {

@@ -1,4 +1,4 @@
-public import ComdModelTypes
+public import ComdBasics
 
 /// The rows of a matrix, decoded to f32 from its mapped file on demand.
 ///

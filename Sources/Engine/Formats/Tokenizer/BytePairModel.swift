@@ -1,5 +1,5 @@
+import ComdPlatform
 import HeapModule
-import ComdLocks
 
 /// Byte-pair encoding: merges the neighbouring pair with the lowest rank until no merge applies.
 ///

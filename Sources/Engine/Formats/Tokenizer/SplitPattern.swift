@@ -68,7 +68,7 @@ private func qwen2End(
   if classes[start] == .letter { return runEnd(classes, start, .letter) }
   if leads && second == .letter { return runEnd(classes, start + 1, .letter) }
   if classes[start] == .number {
-    return min(runEnd(classes, start, .number), start + digitsMax)
+    return classes[start...].prefix(digitsMax).prefix { $0 == .number }.endIndex
   }
   if classes[start] == .other || (text[start] == " " && second == .other) {
     let end = runEnd(classes, classes[start] == .other ? start : start + 1, .other)

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 /// The template from a separate file, which takes precedence over `tokenizer_config.json`. As for
 /// the processors of transformers, `chat_template.json` comes before `chat_template.jinja`.

@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 extension Tokenizer {
   static let fileBytesMax = 256 << 20

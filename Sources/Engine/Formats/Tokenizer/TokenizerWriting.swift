@@ -1,4 +1,4 @@
-import ComdJSON
+import ComdBasics
 
 extension Tokenizer {
   /// Writes `tokenizer.json` and `tokenizer_config.json` so that `transformers` opens the folder.

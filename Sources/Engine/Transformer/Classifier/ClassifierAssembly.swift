@@ -1,6 +1,6 @@
+import ComdBasics
 public import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 extension ClassifierConfig {
   /// A feature extractor, from the config of any model that has a vision encoder. Reads no weights.

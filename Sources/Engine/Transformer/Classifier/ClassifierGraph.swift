@@ -1,6 +1,6 @@
+public import ComdBasics
 import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 
 extension Model {
   /// A classifier as an ONNX graph, with its preprocessing. Its input `images` is RGB in uint8,

@@ -1,6 +1,6 @@
+import ComdBasics
 public import ComdFormats
 public import ComdKernels
-import ComdModelTypes
 
 /// The forward pass of SigLIP 2's text tower, in f32.
 ///

@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// The attention shape and the rotary angles of one layer.
 struct LayerAttention {

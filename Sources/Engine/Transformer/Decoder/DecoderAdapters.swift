@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
 
 /// Views of one layer's part of the gradient; nil for frozen parameters.
 struct LayerGradient {

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// Requests with constrained decoding. Each is split into one request per reachable branch of its
 /// token tree. These share the prompt, so each computes only a few tokens of its own.

@@ -1,4 +1,4 @@
-public import ComdModelTypes
+public import ComdBasics
 
 /// A generation request: the prompt and its sampling parameters.
 public struct GenerationInput: Sendable {

@@ -1,5 +1,5 @@
+public import ComdBasics
 import ComdFormats
-public import ComdModelTypes
 public import ComdKernels
 
 /// The inference engine, with continuous batching and chunked prefill: requests join and leave at

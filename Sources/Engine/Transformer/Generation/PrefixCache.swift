@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// A tree of cached prompt prefixes: a node is a KV cache page, and its ancestors are the pages
 /// before it.

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 import ComdKernels
 
 /// How the tokens of one answer are sampled.

@@ -1,4 +1,4 @@
-public import ComdSchemas
+public import ComdBasics
 
 /// Constrained decoding for one request: the output is a document of a JSON schema.
 ///

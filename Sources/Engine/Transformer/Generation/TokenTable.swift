@@ -1,6 +1,5 @@
+import ComdBasics
 public import ComdFormats
-import ComdModelTypes
-import ComdSchemas
 
 /// The bytes of a tokenizer's text tokens, sorted so that those with a common prefix are adjacent.
 /// Building it takes up to a second: keep one per model.

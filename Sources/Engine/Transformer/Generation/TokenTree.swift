@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// The replies that constrained decoding allows, as a tree of their tokens.
 ///

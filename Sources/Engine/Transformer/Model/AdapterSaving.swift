@@ -1,9 +1,9 @@
-import Dispatch
+import ComdBasics
 public import ComdFormats
-import Foundation
 import ComdKernels
-import ComdLocks
-import ComdModelTypes
+import ComdPlatform
+import Dispatch
+import Foundation
 
 extension Model {
   /// The highest rank of an exported adapter, which is also the highest that vLLM serves.

@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdFormats
-import ComdModelTypes
 
 extension AdaptedLayer {
   /// Its module path within a block, as in tensor names.

@@ -1,16 +1,16 @@
+public import ComdBasics
 public import ComdKernels
-public import ComdModelTypes
 
 extension ModelOutline {
   /// Models with fewer parameters stay in f32: the error of the other precisions was measured only
   /// on published models, which are larger.
   static let lowPrecisionParametersMin = 100_000_000
 
-  /// The fastest precision that costs no measurable accuracy; docs/generation.md has the figures.
+  /// The fastest precision that costs no measurable accuracy.
   ///
   /// - Parameters:
-  ///   - allows8Bit: false if the language model's weights are trained, or if the model's scores
-  ///     are compared with published ones.
+  ///   - allows8Bit: false for training, and if the model's scores are compared with published
+  ///     ones.
   ///   - instructionSet: of the CPU that computes.
   /// - Precondition: this outline is for f32.
   public func defaultPrecision(allows8Bit: Bool, on instructionSet: InstructionSet) -> Precision {

@@ -1,6 +1,6 @@
+public import ComdBasics
 public import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 
 /// What is known about a model before it is loaded: its config, and which matrices are quantised. A
 /// folder with only `config.json` is enough.

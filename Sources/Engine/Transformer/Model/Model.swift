@@ -1,6 +1,6 @@
+public import ComdBasics
 public import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 
 /// A model in memory: its config, and one f32 vector with all its parameters.
 ///

@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 public import ComdKernels
-import ComdModelTypes
 
 /// Makes an (out, inputs) matrix uniform in ±1/√inputs. Each has its own random numbers:
 /// SplitMix64, seeded with the seed and FNV-1a of the tensor's name, like every random tensor here.

@@ -1,6 +1,6 @@
+public import ComdBasics
 public import ComdFormats
 import ComdKernels
-public import ComdModelTypes
 
 /// The given parts do not fit together.
 public enum AssemblyError: Error, Hashable, Sendable, CustomStringConvertible {

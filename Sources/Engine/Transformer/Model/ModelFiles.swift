@@ -1,6 +1,6 @@
-import Dispatch
 public import ComdFormats
-import ComdLocks
+import ComdPlatform
+import Dispatch
 
 /// The files of a model that generates text, opened: the config, the tokenizer and the headers of
 /// the weights have been read and checked, but not the weights themselves.

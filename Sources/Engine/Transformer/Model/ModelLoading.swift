@@ -1,7 +1,7 @@
+public import ComdBasics
 public import ComdFormats
-import Foundation
 public import ComdKernels
-public import ComdModelTypes
+import Foundation
 
 extension Model {
   /// Loads a model from a Hugging Face folder (a text decoder or a vision-language model) or a GGUF

@@ -1,6 +1,6 @@
+public import ComdBasics
 import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 
 /// What a model is loaded for.
 public enum ModelPurpose: Sendable {

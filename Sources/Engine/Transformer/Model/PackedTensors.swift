@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 // Frozen weights are packed once, so that matmuls read them sequentially instead of repacking them
 // on every call. This doubles their memory; the results are bit-identical.

@@ -1,6 +1,6 @@
+public import ComdBasics
 public import ComdFormats
 import ComdKernels
-public import ComdModelTypes
 
 /// The position of every tensor in a model's parameter vector.
 ///

@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// The tensors of a model by role, for any kind of handle: ranges of the parameter vector while the
 /// layout is made, views of weights or gradients when it is used.

@@ -1,5 +1,5 @@
+import ComdBasics
 import ComdKernels
-import ComdModelTypes
 
 /// The ranges of a gradient, grouped by when they are complete.
 struct GradientParts {

@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// Views of the gradient for the trained parts; nil for frozen ones.
 struct GradientTargets {

@@ -1,4 +1,4 @@
-import ComdModelTypes
+import ComdBasics
 
 /// Linear warm-up from 0, then half a cosine down to 0.
 ///

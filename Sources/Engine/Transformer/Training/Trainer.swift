@@ -1,6 +1,6 @@
+public import ComdBasics
 import ComdFormats
 public import ComdKernels
-public import ComdModelTypes
 
 /// Computes losses of samples, and their gradients for the trained parts of a model.
 ///

@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// Turns image features into embeddings: `W x + b`, or `W₂ f(W₁ x + b₁) + b₂`. Some
 /// architectures normalise x first.

@@ -1,6 +1,6 @@
+import ComdBasics
 public import ComdFormats
 public import ComdKernels
-import ComdModelTypes
 
 /// Caches the outputs of frozen vision towers across generators and trainers. All students of a run
 /// share the same tower unless it is trained, so each image is encoded once.

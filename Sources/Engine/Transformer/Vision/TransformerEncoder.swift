@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// A stack of pre-norm layers with bidirectional attention. Vision towers and SigLIP's text tower
 /// differ only before and after these layers.

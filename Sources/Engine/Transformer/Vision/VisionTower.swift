@@ -1,6 +1,6 @@
+import ComdBasics
 import ComdFormats
 import ComdKernels
-import ComdModelTypes
 
 /// Which outputs of a vision encoder the rest of a model reads.
 struct TowerOutputs {

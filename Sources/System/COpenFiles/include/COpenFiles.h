@@ -8,10 +8,6 @@
 // This module therefore defines `accept` and `accept4` in place of the C library's: after
 // `co_raise_open_files`, a connection beyond the limit is closed at once, and its peer may try
 // again.
-//
-// `readdir` is defined here, too. Foundation copies a whole `struct dirent`, although an entry may
-// be shorter, and so reads past the end of the C library's buffer in a folder of some 1,350 entries
-// or more. When it starts a process, it reads the folder of this process's open files.
 
 /// Raises the number of files that this process may have open, as far as the system lets it, and
 /// from then on keeps a part of them free of connections. Both concern the whole process, so only

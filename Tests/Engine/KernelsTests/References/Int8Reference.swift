@@ -1,5 +1,5 @@
+import ComdBasics
 import Foundation
-import ComdModelTypes
 
 @testable import ComdKernels
 

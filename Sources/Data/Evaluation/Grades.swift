@@ -1,0 +1,79 @@
+import ComdMessages
+
+/// The grade of a reply.
+public enum Grade: Hashable, Sendable {
+  /// From 0 for an incorrect reply to 1 for a correct one.
+  case credit(Double)
+  /// The reply has no answer in the requested format: it is incorrect, and counted separately.
+  case unreadable
+  /// Only a reader could grade the reply: it gets no credit, and is counted separately.
+  case undecided
+
+  /// - Parameter answer: as extracted from a reply; nil if there is none.
+  init<Answer: Equatable>(_ answer: Answer?, expected: Answer) {
+    self = answer.map { .credit($0 == expected ? 1 : 0) } ?? .unreadable
+  }
+}
+
+/// Grades a reply. Letters, yes and no are read as a person would read them; `Tally` tries
+/// VLMEvalKit's rules first.
+///
+/// - Parameter question: decides what the answer in a sentence is: see `ReferenceAnswer`.
+public func grade(_ reply: String, for expected: ExpectedAnswer, question: String = "") -> Grade {
+  switch expected {
+  case .exact(let text):
+    switch ReferenceAnswer(text, to: question).match(withoutReasoning(reply) ?? "") {
+    case .same: .credit(1)
+    case .different: .credit(0)
+    case .undecided: .undecided
+    }
+  case .choice(let letter, let choices):
+    Grade(chosenLetter(in: answerText(of: reply), choices: choices), expected: letter)
+  case .yesNo(let isYes): Grade(saysYes(answerText(of: reply)), expected: isYes)
+  case .answers(let references, let metric): .credit(credit(reply, references, by: metric))
+  case .like(let other): .credit(similarity(of: reply, to: other))
+  }
+}
+
+/// Whether a reply to a yes-or-no question says yes; nil if it says neither or both.
+///
+/// If the first word is neither, the reply must contain exactly one of the two.
+public func saysYes(_ reply: String) -> Bool? {
+  let words = normalised(reply).split(separator: " ")
+  if words.first == "yes" { return true }
+  if words.first == "no" { return false }
+  let yes = words.contains("yes")
+  let no = words.contains("no")
+  return yes == no ? nil : yes
+}
+
+/// What follows the last `The answer is`, or else the whole reply.
+private func shortAnswer(in reply: String) -> String {
+  reply.split(whereSeparator: \.isNewline).lazy.compactMap { statedText(in: $0) }.last ?? reply
+}
+
+/// Compares the reply with and without its markup, because `$` or `*` may be part of the answer.
+private func isSame(_ reply: String, _ expected: String) -> Bool {
+  let wanted = normalised(expected)
+  let forms = [reply, shortAnswer(in: reply), shortAnswer(in: answerText(of: withSharps(reply)))]
+  return !wanted.isEmpty && forms.contains { normalised($0) == wanted }
+}
+
+/// Numbers within 5 % of the expected one, other texts equal after normalization.
+func isNear(_ reply: String, _ expected: String) -> Bool {
+  guard let wanted = number(expected) else { return isSame(reply, expected) }
+  guard let said = number(shortAnswer(in: answerText(of: reply))) else { return false }
+  return wanted == 0 ? said == 0 : abs(said - wanted) <= 0.05 * abs(wanted)
+}
+
+/// Parses `12`, `1,234.5`, `$3`, `45 %` and `45.`; a percentage is divided by 100.
+private func number(_ text: String) -> Double? {
+  var plain = text.filter { !$0.isWhitespace && !",$€£¥".contains($0) }
+  if plain.hasSuffix(".") { plain.removeLast() }
+  let isShare = plain.hasSuffix("%")
+  if isShare { plain.removeLast() }
+  guard plain.allSatisfy({ $0.isNumber || "+-.".contains($0) }), let value = Double(plain) else {
+    return nil
+  }
+  return isShare ? value / 100 : value
+}

@@ -1,0 +1,210 @@
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
+import ComdStore
+import Logging
+
+/// What a run without a task decides when it starts, besides its first pool.
+struct InstructionPlan: Codable, Sendable {
+  /// Some of the user's instructions, on which no student is trained.
+  var validation: [EvaluationQuestion] = []
+  /// Images about which the augmentor writes further validation questions.
+  var validationImages: [Digest] = []
+  /// How many validation images look like most others, and so like training images.
+  var lookalikes: Int?
+  /// Images that no instruction uses yet, in the order in which new instructions take them.
+  var freshImages: [Digest] = []
+  /// Nil if the run has no limit on requests.
+  var requests: RequestPlan?
+  /// The requests with which a small first pool is completed.
+  var firstPoolRequests = 0
+
+  var completesFirstInstructions: Bool { firstPoolRequests > 0 || !validationImages.isEmpty }
+
+  /// Whether later iterations get their instructions from the augmentor. They do not if there are
+  /// candidates to select from, or if the limit on requests leaves none for the augmentor.
+  func augments(under method: Method) -> Bool {
+    guard let requests else { return true }
+    // A single iteration has no use for difficulties, so it pays only a judge that was asked for.
+    return (requests.augments && method.iterations > 1) || method.judgesShortAnswers
+  }
+
+  /// Whether the student chooses the instructions of later iterations from the user's.
+  func selectsByMargin(under method: Method) -> Bool {
+    method.selection == .margin && requests?.candidates.isEmpty == false
+  }
+
+  /// The requests that complete the first pool, if the teacher passes its `ListTrial`.
+  func firstPoolLists(_ method: Method, _ imported: Pools) -> [AugmentorRequest] {
+    guard method.writesAnswers, firstPoolRequests > 0 else { return [] }
+    return method.augmentorRequests(
+      from: imported, assessments: [:], fresh: freshImages, limit: firstPoolRequests, iteration: 0
+    ) { _ in true }
+  }
+
+  /// The images that may be trained on, besides those of the first pool.
+  var laterImages: [Digest] { freshImages + (requests?.candidates.flatMap(\.images) ?? []) }
+
+  /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
+  var isPlausible: Bool {
+    let planned = requests.map { [$0.total, $0.perIteration, $0.listChecks] } ?? []
+    let counts = planned + [firstPoolRequests]
+    return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
+  }
+
+  /// The user's validation questions, and those that the augmentor has written so far.
+  func validationQuestions(in store: RunStore) throws -> [EvaluationQuestion] {
+    let augmented: [EvaluationQuestion]? = try store.value(RunPhase.augmenting(0).name)
+    return validation + (augmented ?? [])
+  }
+}
+
+extension Preparation {
+  /// Divides the user's instructions under the limit on requests.
+  ///
+  /// - Parameter firstInstructions: the requests for them; nil if they are sent already, or not
+  ///   needed.
+  func planInstructions(
+    _ imported: ImportedPool, for models: PromptedModels, benchmarks: [EvaluationQuestion],
+    firstInstructions: Int? = nil
+  ) throws -> (pool: [Instruction], plan: InstructionPlan) {
+    var pool = imported.instructions
+    try checkVision(models, asked: pool, [])
+
+    var plan = InstructionPlan()
+    plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
+    let evaluated = benchmarks + plan.validation
+    plan.requests = try requestPlan(
+      for: &pool, firstInstructions: firstInstructions, evaluated: evaluated.count)
+    // An image that most instructions share, such as a legend, is on both sides on purpose.
+    let given = pool.flatMap(\.images) + plan.laterImages
+    let heldOut = Set(plan.validation.flatMap(\.images)).subtracting(given)
+    if let related = imported.related {
+      removeInstructions(
+        about: related.leaks(of: heldOut, among: given, read: thumbnails), &pool, &plan)
+    }
+    let candidates = settings.method.answerGroups(
+      of: (plan.requests?.candidates ?? []).lazy.map(\.instruction))
+    logSelection(of: plan.requests?.perIteration ?? 0, from: candidates.count)
+
+    plan.freshImages = try freshImages(for: pool, plan.requests, without: evaluated)
+    let related = try completeValidation(of: &plan, heldOut, beside: pool, imported.related)
+    announce(plan)
+    plan.lookalikes = checkForLookalikes(
+      among: heldOut.union(plan.validationImages),
+      in: [imported.related, related].compactMap(\.self))
+    return (pool, plan)
+  }
+
+  /// Takes the instructions about these images out of the first pool and the candidates.
+  private func removeInstructions(
+    about leaks: Set<Digest>, _ pool: inout [Instruction], _ plan: inout InstructionPlan
+  ) {
+    if leaks.isEmpty { return }
+    let candidates = plan.requests?.candidates ?? []
+    let keptCandidates = candidates.filter { leaks.isDisjoint(with: $0.images) }
+    let kept = pool.filter { leaks.isDisjoint(with: $0.images) }
+    tellOfLeaks(
+      pool.count - kept.count + candidates.count - keptCandidates.count, "more instructions are")
+    pool = Pools(imported: kept.map(InstructionDraft.init)).cache
+    plan.requests?.candidates = keptCandidates
+  }
+
+  /// Plans the further validation questions, and keeps the near-duplicates of all validation images
+  /// from getting new instructions.
+  ///
+  /// - Parameter heldOut: the images of the user's validation questions.
+  /// - Returns: the groups of the run's images; nil if it has no validation set.
+  private func completeValidation(
+    of plan: inout InstructionPlan, _ heldOut: Set<Digest>, beside pool: [Instruction],
+    _ earlier: RelatedImages?
+  ) throws -> RelatedImages? {
+    let used = heldOut.sorted() + pool.flatMap(\.images)
+    var related = earlier
+    if !plan.freshImages.isEmpty, settings.data.validationSize != 0 {
+      related = RelatedImages(
+        used + plan.freshImages.reversed(), reusing: earlier, read: thumbnails)
+    }
+    let excluded = try settings.imagesKnownToStudent().union(used)
+    plan.completeFirstInstructions(pool, settings) { count in
+      Array((related?.validationImages(count, excluding: excluded) ?? []).reversed())
+    }
+    let leaks =
+      related?.leaks(
+        of: heldOut.union(plan.validationImages), among: plan.freshImages, read: thumbnails) ?? []
+    tellOfLeaks(leaks.count, "images of the folder are")
+    plan.freshImages.removeAll(where: leaks.contains)
+    return related
+  }
+}
+
+extension Preparation {
+  /// With this many questions, the 95 % interval of the agreement is about 20 points wide.
+  private static let fewValidationQuestions = 100
+
+  /// Says what a user may not expect of a run with a limit on requests, before it pays for answers.
+  fileprivate func announce(_ plan: InstructionPlan) {
+    guard plan.requests != nil else { return }
+    let augments = settings.method.iterations > 1 || plan.completesFirstInstructions
+    if augments, !plan.freshImages.isEmpty {
+      log.notice(
+        """
+        any image in \(settings.data.images) may be sent to the teacher and used for training, so \
+        keep your test images in another folder
+        """)
+    }
+    guard settings.data.validationSize == nil else { return }
+    let generatedQuestions = plan.validationImages.count * settings.method.instructionsPerRequest
+    let questions = plan.validation.count + generatedQuestions
+    if questions == 0 {
+      log.warning(
+        """
+        there are too few instructions and images for a validation set, so the run will have no \
+        verdict: add images, or set --validation-size (`data.validation_size`)
+        """)
+    } else if questions < Self.fewValidationQuestions {
+      log.notice(
+        """
+        the validation set will have only about \(questions) questions, so the verdict can detect \
+        only a large gain. More images and a higher --max-teacher-requests give a clearer one
+        """)
+    }
+  }
+}
+
+extension InstructionPlan {
+  /// If the user has few instructions, but more images and requests, the augmentor completes the
+  /// validation set, and then gives the first iteration as many requests as any other.
+  ///
+  /// - Parameter holdOut: chooses up to this many of `freshImages` for validation.
+  fileprivate mutating func completeFirstInstructions(
+    _ pool: [Instruction], _ settings: RunSettings, holdOut: (Int) -> [Digest]
+  ) {
+    let method = settings.method
+    // Without unused images, further instructions are left to later iterations, if there are any.
+    let reusesImages =
+      method.iterations == 1 && method.asksAboutNewImages && pool.contains { $0.images.count == 1 }
+    guard var total = requests?.total, !freshImages.isEmpty || reusesImages else { return }
+    let answers = settings.requests(toAnswer: pool, under: method)
+    let perImage = method.instructionsPerRequest
+
+    // Captioned images cannot validate a student that is pretrained on them.
+    let mayHoldOut = settings.data.validationSize == nil && !settings.hasPretraining
+    if mayHoldOut {
+      let missing = DataSettings.usefulValidationSize - validation.count
+      // Beside lists, these requests are a larger part of the limit, but not of the cost.
+      let parts = method.writesAnswers ? 4 : 8
+      let affordable = (total - answers - method.requestsReservedForJudge) / parts
+      let images = max(0, min(min(missing, affordable) / perImage, freshImages.count / 5))
+      validationImages = holdOut(images)
+      freshImages.removeAll(where: Set(validationImages).contains)
+      total -= validationImages.count * (perImage + 1)
+      requests?.total = total
+    }
+
+    let unused = (total - method.requestsReservedForJudge) / method.iterations - answers
+    if 10 * unused > answers { firstPoolRequests = unused }
+  }
+}

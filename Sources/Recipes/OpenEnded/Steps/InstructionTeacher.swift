@@ -1,0 +1,142 @@
+import ComdCoordinatorCore
+import ComdCoordinatorRuntime
+import ComdMessages
+import ComdOpenEndedRules
+import ComdSettings
+import ComdSharedRules
+import ComdSharedSteps
+import ComdStore
+
+/// The teacher's answers to instructions. With `method.answers: references`, an instruction's own
+/// answer takes the teacher's place, both for training and for the judge.
+struct InstructionTeacher {
+  private let run: RunContext
+  private let inputs: RunInputs
+  private let allowance: IterationAllowance
+
+  private var method: Method { inputs.settings.method }
+
+  init(_ run: RunContext, _ inputs: RunInputs, data: InstructionData) {
+    self.run = run
+    self.inputs = inputs
+    allowance = data.allowance
+  }
+
+  /// Answers the tuning pool. Questions about the same image share a request, and what is still
+  /// without an answer after that has one to itself.
+  ///
+  /// - Source: Li et al. 2023, section 3.3.1.
+  func answer(_ pools: Pools, iteration: Int) async throws {
+    try await run.phase(.answering(iteration)) {
+      let asked = pools.tuning.filter(inputs.settings.asksTeacher)
+      try await answerInLists(asked, iteration: iteration)
+
+      let listed = try run.store.listedAnswers()
+      let open = asked.filter { listed[$0.id] == nil }
+      let singles = try await affordable(open, in: pools, iteration: iteration)
+      let requests = Requests(.teacherAnswers, about: singles[...], inputs.requests.teacherAnswer)
+      try await run.askTeacher(requests, given: pools.tuning.count - open.count)
+    }
+  }
+
+  /// The answer that the student's is compared with; nil if its job has no result, or if the
+  /// reply has nothing but reasoning.
+  func storedAnswer(to instruction: Instruction) throws -> String? {
+    if let reference = reference(of: instruction) { return reference }
+    if let listed = try run.store.listedAnswer(to: instruction.id) { return listed }
+    let reply = try run.store.result(of: JobArray.teacherAnswers[instruction.id.jobIndex])
+    return reply.flatMap { withoutReasoning($0.text) }
+  }
+
+  /// The answers that an iteration trains on. The teacher's have to pass the filters, and lose the
+  /// reasoning that a worker may have left in them. The user's own answers are not filtered.
+  func trainingAnswers(to pools: Pools, noting skips: inout SkipReport) throws
+    -> [AnsweredInstruction]
+  {
+    let instructions = method.trainsOnAllInstructions ? pools.cache[...] : pools.tuning
+    let listed = try run.store.listedAnswers()
+    let replies = try run.store.results(of: .teacherAnswers)
+    let taught = instructions.compactMap { instruction -> AnsweredInstruction? in
+      if let answer = listed[instruction.id] {
+        return AnsweredInstruction(instruction, answer: answer)
+      }
+      return replies[instruction.id.jobIndex].map { reply in
+        AnsweredInstruction(
+          instruction, answer: withoutReasoning(reply.text) ?? "",
+          isTruncated: reply.stop.isTruncated, logprobs: reply.logprobs)
+      }
+    }
+    let given = instructions.compactMap { instruction in
+      reference(of: instruction).map { AnsweredInstruction(instruction, answer: $0) }
+    }
+    skips.total = taught.count + given.count
+    return try AnswerFiltering(inputs.preparation).accepted(of: taught, noting: &skips) + given
+  }
+
+  private func reference(of instruction: Instruction) -> String? {
+    inputs.settings.answers == .references ? instruction.reference : nil
+  }
+
+  /// Records the answers that lists give. The questions of a failed list are asked singly.
+  private func answerInLists(_ instructions: [Instruction], iteration: Int) async throws {
+    // What the teacher has written has had its chance of an answer in a list.
+    let lists = method.questionLists(
+      of: instructions.filter { $0.record != nil || !method.writesAnswers })
+    if lists.isEmpty { return }
+    func ask(_ count: Int, as stage: Stage, maxMissing: Int) async throws -> [ListedAnswer] {
+      let array = JobArray.listedAnswers(iteration: iteration)
+      let sent = Array(lists.prefix(count))
+      let requests = Requests(array, for: sent, index: \.index, record: \.questions[0].record) {
+        [inputs] in inputs.requests.teacherAnswers(to: $0)
+      }
+      let limit = try await run.ask(
+        requests, as: stage, toleratesFailures: true, maxMissing: maxMissing)
+      if let limit { try run.store.setFact(Fact.reachedLimit, limit.name) }
+      let replies = try run.store.results(of: array)
+      return sent.flatMap { $0.answers(in: replies[$0.index]) }
+    }
+
+    // A limit says nothing about the teacher.
+    let trial = try await ListTester(run, inputs).trial(on: lists.count) { count, stage in
+      try await ask(count, as: stage, maxMissing: 0)
+    }
+    guard trial.isPassed else { return }
+    let stage = Stage("Asking the teacher", unit: "lists")
+    let listed = try await ask(lists.count, as: stage, maxMissing: lists.count)
+    try run.record(
+      listed.compactMap { entry in entry.answer.map { .listedAnswer(to: entry.instruction.id, $0) }
+      })
+  }
+
+  /// A random sample, if the limit on requests does not cover all of these.
+  private func affordable(_ instructions: [Instruction], in pools: Pools, iteration: Int)
+    async throws -> [Instruction]
+  {
+    guard let allowed = try allowance.singleAnswers(in: iteration, pools),
+      allowed < instructions.count
+    else { return instructions }
+    await run.show(
+      .notice(
+        "the request limit leaves \(instructions.count - allowed) of \(pools.tuning.count) "
+          + "instructions without an answer"))
+    var random = SeededRandom(seed: method.seed, "unanswered for the verdict")
+    return random.shuffled(instructions).suffix(allowed).sorted { $0.id < $1.id }
+  }
+}
+
+extension Requests {
+  /// One request for each instruction, indexed by its number.
+  init(
+    _ array: JobArray, about instructions: ArraySlice<Instruction>,
+    _ request: @escaping (Instruction) -> GenerationRequest
+  ) {
+    self.init(array, for: instructions, index: \.id.jobIndex, record: \.record, request: request)
+  }
+}
+
+extension RunStore {
+  /// The instructions for which the teacher could not give an answer.
+  func unansweredInstructions() throws -> Set<InstructionID> {
+    try Set(quarantinedIndices(of: .teacherAnswers).map { InstructionID(Int64($0)) })
+  }
+}

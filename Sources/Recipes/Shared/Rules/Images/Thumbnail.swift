@@ -1,0 +1,175 @@
+public import ComdFormats
+import ComdMessages
+
+/// The name is that of the image's file, by which the frames of a video are recognized.
+public typealias NamedThumbnail = (name: String, thumbnail: Thumbnail)
+
+/// An image at 16 × 16 pixels, by which a copy of it is recognized that was resized, recompressed,
+/// mirrored, or rotated by a multiple of 90 degrees.
+public struct Thumbnail: Hashable, Sendable {
+  private static let side = 16
+  /// (side, side, 3): the mean of each cell.
+  private let cells: [UInt8]
+  /// FNV-1a of all pixels: equal for copies that differ in metadata or lossless compression.
+  let checksum: UInt64
+  /// The mean of each channel.
+  private let means: SIMD3<Float>
+  /// The standard deviation of the cells around `means`.
+  private let contrast: Float
+  /// The sharpness ranges from 0.25 for a smooth image to 1 for noise.
+  private let sharpness: Float
+  /// (width - height) / (width + height) of the image.
+  private let wideness: Float
+  /// For each of `symmetries`, the mean of each of 4 × 4 blocks of cells, over all channels.
+  private let blocks: [SIMD16<Float>]
+
+  /// The 8 symmetries of a square, the identity first. Each has, for every index of `cells`, the
+  /// index from which the mirrored or rotated image takes its value.
+  private static let symmetries: [[Int]] = (0..<8).map { symmetry in
+    (0..<3 * side * side).map { index in
+      var y = index / 3 / side
+      var x = index / 3 % side
+      if symmetry & 1 != 0 { x = side - 1 - x }
+      if symmetry & 2 != 0 { y = side - 1 - y }
+      if symmetry & 4 != 0 { swap(&x, &y) }
+      return 3 * (y * side + x) + index % 3
+    }
+  }
+
+  /// Images are decoded with at least this many pixels on each side.
+  public static let decodedSide = 256
+
+  /// Brightness, contrast, red minus green and blue minus green, from 0 to 255; then sharpness.
+  var appearance: [Float] {
+    [means.sum() / 3, contrast, means.x - means.y, means.z - means.y, sharpness]
+  }
+
+  /// What images of one kind tend to share: `appearance`, the format, and the mean difference
+  /// between neighboring cells in each direction.
+  package var sceneTraits: [Float] {
+    let edges = [3, 3 * Self.side].map { step -> Float in
+      let indices = (step..<cells.count).filter { step > 3 || $0 % (3 * Self.side) >= 3 }
+      let sum = indices.reduce(0) { $0 + abs(Int(cells[$1]) - Int(cells[$1 - step])) }
+      return Float(sum) / Float(indices.count)
+    }
+    return appearance + [wideness] + edges
+  }
+
+  public init(_ image: Image) {
+    let side = Self.side
+    /// The pixels that a cell covers, each with its share of the cell.
+    func coverage(_ length: Int) -> [[(pixel: Int, weight: Float)]] {
+      (0..<side).map { (cell: Int) in
+        let start = cell * length
+        let end = (cell + 1) * length
+        let pixels: ClosedRange<Int> = start / side...(end - 1) / side
+        return pixels.map { (pixel: Int) in
+          let overlap: Int = min(end, (pixel + 1) * side) - max(start, pixel * side)
+          return (pixel, Float(overlap) / Float(length))
+        }
+      }
+    }
+    let columns = coverage(image.width)
+    var cells: [UInt8] = []
+    for rows in coverage(image.height) {
+      for columns in columns {
+        var sum = SIMD3<Float>.zero
+        for (y, height) in rows {
+          for (x, width) in columns {
+            let start = 3 * (y * image.width + x)
+            let pixel = SIMD3(image.pixels[start], image.pixels[start + 1], image.pixels[start + 2])
+            sum += height * width * SIMD3<Float>(pixel)
+          }
+        }
+        cells += (0..<3).map { UInt8(clamping: Int(sum[$0].rounded())) }
+      }
+    }
+    self.cells = cells
+    blocks = Self.symmetries.map { sources in
+      var sums = SIMD16<Float>.zero
+      for (index, source) in sources.enumerated() {
+        let y = index / 3 / side
+        let x = index / 3 % side
+        sums[y / 4 * 4 + x / 4] += Float(cells[source])
+      }
+      return sums / Float(cells.count / 16)
+    }
+    checksum = fnv1a(image.pixels)
+    let colors = stride(from: 0, to: cells.count, by: 3).map {
+      SIMD3<Float>(SIMD3(cells[$0], cells[$0 + 1], cells[$0 + 2]))
+    }
+    let mean = colors.reduce(.zero, +) / Float(colors.count)
+    let squares = colors.reduce(0) { $0 + (($1 - mean) * ($1 - mean)).sum() }
+    means = mean
+    contrast = (squares / Float(cells.count)).squareRoot()
+    sharpness = Self.sharpness(of: image)
+    wideness = Float(image.width - image.height) / Float(image.width + image.height)
+  }
+
+  /// Compares the green channel's differences over a short distance with those over four times that
+  /// distance.
+  private static func sharpness(of image: Image) -> Float {
+    let step = max(1, image.width / 160)
+    let pixels = image.pixels
+    var nearSquares: Float = 0
+    var farSquares: Float = 0
+    for place in stride(from: 1, to: pixels.count - 12 * step, by: 3 * step) {
+      let near = Float(pixels[place + 3 * step]) - Float(pixels[place])
+      let far = Float(pixels[place + 12 * step]) - Float(pixels[place])
+      nearSquares += near * near
+      farSquares += far * far
+    }
+    return (nearSquares / max(1, farSquares)).squareRoot()
+  }
+
+  /// Whether the cells are nearly equal under one of the symmetries: as they are, or apart from
+  /// exposure and color cast.
+  func resembles(_ other: Thumbnail) -> Bool {
+    // Print on a white page has little contrast at this size, so all such pages are close.
+    let tolerance = min(20, max(4, contrast, other.contrast))
+    if isClose(to: other, gain: 1, offset: .zero, most: tolerance, mean: 3) { return true }
+    guard min(contrast, other.contrast) > 1 else { return false }
+    let gain = contrast / other.contrast
+    return isClose(
+      to: other, gain: gain, offset: means - gain * other.means, most: 0.6 * contrast,
+      mean: 0.1 * contrast)
+  }
+
+  /// Whether, under one of the symmetries, these cells differ from `gain * other + offset` by at
+  /// most `most` each, and by at most `mean` on average.
+  private func isClose(
+    to other: Thumbnail, gain: Float, offset: SIMD3<Float>, most: Float, mean: Float
+  ) -> Bool {
+    let own = blocks[0] - offset.sum() / 3
+    return other.blocks.indices.contains { symmetry in
+      // Blocks differ no more than their cells do on average, which rules out nearly every pair
+      // with a few instructions.
+      let coarse = own - gain * other.blocks[symmetry]
+      var coarseSum: Float = 0
+      for block in 0..<16 { coarseSum += abs(coarse[block]) }
+      if coarseSum > 16 * mean { return false }
+      var sum: Float = 0
+      for (index, source) in Self.symmetries[symmetry].enumerated() {
+        let expected = gain * Float(other.cells[source]) + offset[index % 3]
+        let distance = abs(Float(cells[index]) - expected)
+        if distance > most { return false }
+        sum += distance
+      }
+      return sum <= mean * Float(cells.count)
+    }
+  }
+
+  /// The cosine similarity of the differences between neighboring cells: about 0 for unrelated
+  /// images, and above 0.6 for most consecutive frames.
+  package func edgeSimilarity(to other: Thumbnail) -> Float {
+    var sums = SIMD3<Float>.zero
+    for step in [3, 3 * Self.side] {
+      for index in step..<cells.count where step > 3 || index % (3 * Self.side) >= 3 {
+        let a = Float(cells[index]) - Float(cells[index - step])
+        let b = Float(other.cells[index]) - Float(other.cells[index - step])
+        sums += SIMD3(a * b, a * a, b * b)
+      }
+    }
+    return sums.x / max(1, sums.y * sums.z).squareRoot()
+  }
+}

@@ -1,0 +1,33 @@
+package import ComdMessages
+import ComdOpenEndedRules
+package import ComdSharedRules
+
+/// The user's instructions, and the records that cannot be used.
+package struct ImportedPool {
+  package var instructions: [Instruction]
+  /// The validation set, which no student is trained on.
+  package var validation: [InstructionDraft]
+  /// The number of records in the file.
+  package var records: Int
+  package var skipped: SkippedRecords
+  /// How many instructions are left out because they repeat an earlier one.
+  var repeated = 0
+  /// The groups from which the validation set was drawn; nil if there is none.
+  package var related: RelatedImages?
+
+  package init(
+    instructions: [Instruction], validation: [InstructionDraft], records: Int,
+    skipped: SkippedRecords, repeated: Int = 0, related: RelatedImages? = nil
+  ) {
+    self.instructions = instructions
+    self.validation = validation
+    self.records = records
+    self.skipped = skipped
+    self.repeated = repeated
+    self.related = related
+  }
+}
+
+extension Preparation {
+  package static let imageFolderTitle = "image-folder"
+}
