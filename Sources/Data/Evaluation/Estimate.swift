@@ -62,6 +62,41 @@ public struct Estimate: Codable, Equatable, Sendable {
 }
 
 extension Estimate {
+  /// The mean of scores that vary by degrees, such as ROUGE-L, or of their paired differences. It
+  /// has Student's t interval, with the variance between the groups.
+  ///
+  /// - Returns: nil if there are fewer than two groups.
+  public init?(ofScores scores: [Observation], tail: Double = standardTail) {
+    let groups = scores.byGroup
+    guard groups.count > 1 else { return nil }
+    let mean = scores.mean(\.value)
+    let total = scores.reduce(0) { $0 + $1.weight }
+    let squares = groups.reduce(0.0) { sum, group in
+      sum + group.reduce(0) { $0 + $1.weight * ($1.value - mean) }.squared
+    }
+    let degrees = Double(groups.count - 1)
+    let standardError = (squares * (degrees + 1) / degrees).squareRoot() / total
+    let margin = tQuantile(degrees: degrees, tail: tail) * standardError
+    self.init(value: mean, lower: mean - margin, upper: mean + margin)
+  }
+
+  /// The ratio of two mean scores on the same questions, with the interval of the delta method.
+  ///
+  /// - Returns: nil if there are fewer than two groups.
+  /// - Precondition: the mean of `baseline` is positive.
+  public init?(ofScores scores: [Observation], over baseline: [Double], tail: Double = standardTail)
+  {
+    let baselineMean = zip(scores, baseline).map { Observation($1, weight: $0.weight) }.mean(
+      \.value)
+    let ratio = scores.mean(\.value) / baselineMean
+    let linearized = zip(scores, baseline).map { score, other in
+      Observation(
+        ratio + (score.value - ratio * other) / baselineMean, group: score.group,
+        weight: score.weight)
+    }
+    self.init(ofScores: linearized, tail: tail)
+  }
+
   /// The mean of independent values, such as losses, with Student's t interval.
   ///
   /// - Precondition: there are at least two values.
@@ -153,7 +188,8 @@ extension [Estimate.Observation] {
   }
 }
 
-/// The 97.5th percentile of Student's t-distribution.
-private func tQuantile(degrees: Double) -> Double {
-  bisect(0...13) { betaCDF(degrees / (degrees + $0 * $0), degrees / 2, 0.5) < 0.05 }
+/// The value that Student's t-distribution exceeds with the probability `tail`.
+private func tQuantile(degrees: Double, tail: Double = Estimate.standardTail) -> Double {
+  // With one degree of freedom it is largest, and just below 1 / (π tail).
+  bisect(0...0.325 / tail) { betaCDF(degrees / (degrees + $0 * $0), degrees / 2, 0.5) < 2 * tail }
 }
