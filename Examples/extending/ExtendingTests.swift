@@ -15,7 +15,7 @@ import Testing
 
 /// The page has its reader change lines of `Sources`. These tests pass the examples as arguments
 /// instead, so that the program itself does not contain them.
-@Suite("An example of docs/extending.md", .timeLimit(.minutes(5)))
+@Suite("An example of docs/extending.md", .timeLimit(.minutes(20)))
 struct ExtendingTests {
   private let folder: TemporaryFolder
   private let reporter = Reporter { _ in }

@@ -42,7 +42,10 @@ struct TidyTests {
 
   @Test("has only time limits that a test on a busy machine does not reach")
   func timeLimits() throws {
-    let limits = try Self.files("Tests", endings: ["Tests.swift"]).flatMap { file in
+    let files = try ["Tests", "Examples/extending"].flatMap {
+      try Self.files($0, endings: ["Tests.swift"])
+    }
+    let limits = files.flatMap { file in
       file.lines.compactMap { $0.firstMatch(of: /timeLimit\(\.minutes\((\d+)/) }
         .map { (path: file.path, minutes: Int($0.1) ?? 0) }
     }
