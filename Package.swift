@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// ARCHITECTURE.md says what each module is for. A module may import its dependencies and theirs.
+// ARCHITECTURE.md says what each folder is for. A module may import its dependencies and theirs.
 // Any other import fails `make build`.
 
 let strict: [SwiftSetting] = [

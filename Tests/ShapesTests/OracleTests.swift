@@ -55,7 +55,7 @@ struct OracleTests {
     }
   }
 
-  @Test("matches the hand-computed relations of one scene")
+  @Test("matches the worked-out relations of one scene")
   func byHand() throws {
     let scene = try #require(
       Scene(code: "desert 0bred:circle 1sblue:square 5byellow:square 5spink:k! 6sred:7 ~0:1 +0"))

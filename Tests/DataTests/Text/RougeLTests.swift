@@ -108,7 +108,7 @@ struct RougeLTests {
     #expect(words(of: text) == expected)
   }
 
-  @Test("matches a hand-computed value for Chinese")
+  @Test("matches a worked-out value for Chinese")
   func chinese() {
     // Four common characters in two texts of six.
     #expect(abs(rougeL("这是什么颜色", "那是什么形状") - 0.5) < 1e-12)

@@ -6,7 +6,7 @@ import Testing
 struct DifficultyTests {
   static let pairs = (1...10).flatMap { t in (1...10).map { s in scores(Double(t), Double(s)) } }
 
-  @Test("matches hand-computed values of (|R_S − R_T| + 1) / max(R_S, R_T)")
+  @Test("matches worked-out values of (|R_S − R_T| + 1) / max(R_S, R_T)")
   func byHand() {
     #expect(difficulty(scores(1, 1)) == 1)
     #expect(difficulty(scores(9, 9)) == 1.0 / 9)
