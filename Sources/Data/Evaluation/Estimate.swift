@@ -86,15 +86,7 @@ extension Estimate {
   /// - Precondition: the mean of `baseline` is positive.
   public init?(ofScores scores: [Observation], over baseline: [Double], tail: Double = standardTail)
   {
-    let baselineMean = zip(scores, baseline).map { Observation($1, weight: $0.weight) }.mean(
-      \.value)
-    let ratio = scores.mean(\.value) / baselineMean
-    let linearized = zip(scores, baseline).map { score, other in
-      Observation(
-        ratio + (score.value - ratio * other) / baselineMean, group: score.group,
-        weight: score.weight)
-    }
-    self.init(ofScores: linearized, tail: tail)
+    self.init(ofScores: ratioTerms(of: scores, over: baseline), tail: tail)
   }
 
   /// The mean of independent values, such as losses, with Student's t interval.
@@ -123,6 +115,21 @@ extension [Double] {
   fileprivate var varianceOfMean: Double {
     let mean = mean
     return reduce(0) { $0 + ($1 - mean).squared } / Double(count * (count - 1))
+  }
+}
+
+/// Terms whose mean is the ratio of two mean scores, and which vary as that ratio does.
+///
+/// - Precondition: the mean of `baseline` is positive.
+public func ratioTerms(of scores: [Estimate.Observation], over baseline: [Double])
+  -> [Estimate.Observation]
+{
+  let weighted = zip(scores, baseline).map { Estimate.Observation($1, weight: $0.weight) }
+  let baselineMean = weighted.mean(\.value)
+  let ratio = scores.mean(\.value) / baselineMean
+  return zip(scores, baseline).map { score, other in
+    let term = ratio + (score.value - ratio * other) / baselineMean
+    return Estimate.Observation(term, group: score.group, weight: score.weight)
   }
 }
 

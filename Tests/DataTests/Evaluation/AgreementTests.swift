@@ -47,23 +47,23 @@ struct AgreementTests {
   }
 
   @Test(
-    "is never given for shared words",
+    "is left to a reader for a long answer, whatever the words of the question",
     arguments: [
-      (
-        "A man on a ladder wears a helmet.", "A man on a ladder wears no helmet.",
-        AnswerMatch.different
-      ),
-      (
-        "Two dogs run over a wide green field.", "Three dogs run over a wide green field.",
-        .different
-      ),
-      ("A red cat sleeps on the warm sofa.", "A red cat sleeps on the warm bed.", .undecided),
-      ("The old dog bites the young man.", "The young man bites the old dog.", .undecided),
-      ("The image shows a red car on a street.", "This is a red car on the street.", .same),
+      "Describe the scene.", "Write alt text for this photo.", "What does the image say to you?",
+      "How many things can you tell me?", "Is a caption possible?",
     ])
-  func long(reference: String, answer: String, expected: AnswerMatch) {
-    let description = ReferenceAnswer(reference, to: "Describe the scene.")
-    #expect(description.match(answer) == expected)
+  func long(question: String) {
+    let caption = ReferenceAnswer("Two dogs run over a wide field to a red barn.", to: question)
+    #expect(
+      !caption.isShort && caption.match("two dogs run over the wide field to a red barn") == .same)
+    #expect(caption.match("Two dogs sleep on a sofa.") == .undecided)
+    #expect(caption.match("A pair of dogs races toward a barn.") == .undecided)
+  }
+
+  @Test("is not given for another ending of a single word, which may be a misread text")
+  func endings() {
+    #expect(ReferenceAnswer("HOTEL", to: "Read the word.").match("hotels") == .undecided)
+    #expect(ReferenceAnswer("gray", to: "Read the word.").match("Grey") == .same)
   }
 
   @Test("needs a judge for a description, but not for a short answer with an explanation")
@@ -131,11 +131,11 @@ private struct LabeledPair {
 
 @Suite("The agreement of invented, model-labelled pairs of answers")
 struct LabeledPairTests {
-  /// The aim is at most 5 % false disagreements and 15 % undecided pairs. The held-out pairs miss
-  /// it, with 6.3 and 19.5 %, so their limits only keep those figures from getting worse.
+  /// Many of the short answers come with further details, which leaves them to the judge. The limits
+  /// on that share only keep it from rising.
   @Test(
-    "is rarely wrong, and mostly needs no judge",
-    arguments: [("development.tsv", 0.05, 0.15), ("held-out.tsv", 0.065, 0.2)])
+    "is rarely wrong, and decides about half of the pairs with a short answer",
+    arguments: [("development.tsv", 0.02, 0.48), ("held-out.tsv", 0.05, 0.56)])
   func rates(table: String, falseDisagreementMax: Double, undecidedMax: Double) throws {
     let pairs = try LabeledPair.read(table)
     func rate(among isIncluded: (LabeledPair) -> Bool, of match: AnswerMatch) -> Double {
@@ -147,7 +147,7 @@ struct LabeledPairTests {
     let undecided = rate(among: \.isShort, of: .undecided)
     print("\(table): \(pairs.count) pairs, \(falseAgreement), \(falseDisagreement), \(undecided)")
     #expect(pairs.count >= 100 && Set(pairs.map(\.language)).count >= 5)
-    #expect(falseAgreement <= 0.02)
+    #expect(falseAgreement <= 0.01)
     #expect(falseDisagreement <= falseDisagreementMax)
     #expect(undecided <= undecidedMax)
   }

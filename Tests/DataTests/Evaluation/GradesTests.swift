@@ -18,7 +18,7 @@ struct GradesTests {
     #expect(credit("A Dog.", .exact("dog")) == 1)
     #expect(credit("two", .exact("2")) == 1)
     #expect(credit("", .exact("dog")) == 0)
-    #expect(credit("dogs", .exact("dog")) == 1)
+    #expect(grade("dogs", for: .exact("dog")) == .undecided)
     #expect(credit("35", .exact("3.5")) == 0)
     for reply in ["**Blue**", "\\boxed{blue}", "**Answer:** blue", "The answer is blue.", "ｂｌｕｅ"] {
       #expect(credit(reply, .exact("blue")) == 1, "\(reply)")
@@ -104,7 +104,7 @@ struct TallyTests {
       name: name, image: image, question: "?", expected: .yesNo(isYes), categories: ["c"])
   }
 
-  @Test("of yes and no matches hand-computed accuracy, F1, yes ratio and accuracy+")
+  @Test("of yes and no matches worked-out accuracy, F1, yes ratio and accuracy+")
   func yesNo() throws {
     let items = [
       item("1", "a", true), item("2", "a", false), item("3", "b", true), item("4", "b", false),

@@ -42,11 +42,12 @@ struct VerdictJudgeTests {
     let overall = verdict.overall
     #expect([overall.before.value, overall.after.value, overall.control?.value] == [0, 1, 0])
     #expect(verdict.hasImproved && verdict.judgedAnswers == 10 && verdict.unmeasuredAnswers == nil)
-    #expect(overall.matchedControl?.value == 0)
-    // Before and after fine-tuning, and both controls.
+    let relative = try #require(verdict.sentences?.relativeScore)
+    #expect(relative.after.value == 1 && relative.isBetter && relative.usesImage)
+    // Before and after fine-tuning, and the control.
     for order in PresentationOrder.allCases {
       #expect(
-        run.jobs(of: .validationJudgments(iteration: 1, order: order)).count == 4 * 10)
+        run.jobs(of: .validationJudgments(iteration: 1, order: order)).count == 3 * 10)
     }
   }
 
@@ -63,7 +64,7 @@ struct VerdictJudgeTests {
     #expect((100...Self.limit / 5).contains(run.count(of: .judge)))
     #expect((580...Self.limit).contains(run.events.jobs.count { $0.role != .student }))
     let judged = try #require(verdict.judgedAnswers)
-    #expect((11...15).contains(judged) && verdict.unmeasuredAnswers == 40 - judged)
+    #expect((15...20).contains(judged) && verdict.unmeasuredAnswers == 40 - judged)
     #expect(verdict.overall.after.value == 1 && verdict.hasImproved)
   }
 

@@ -2,7 +2,8 @@
 /// German has "ss" for "ß", as after `folded`.
 struct FunctionWords {
   var roles: KeyValuePairs<Term.Role, String>
-  var cues: KeyValuePairs<Question.Cue, String>
+  /// They help to recognize the language of a question.
+  var interrogatives: String
   var lightVerbs: String
   /// The modifiers that are no `Concept`.
   var adjectives: String
@@ -73,26 +74,7 @@ extension FunctionWords {
         .conclusion: "so therefore thus hence in_conclusion in_summary",
         .answerLabel: "answer final_answer",
       ],
-      cues: [
-        .count: "how_many number_of count",
-        .quantity: """
-        how_much how_old how_long how_tall how_high how_far how_fast what_time what_year what_number
-        which_number price total temperature percentage speed speed_limit weight
-        """,
-        .attribute(.color): "color colour colors colours",
-        .attribute(.shape): "shape",
-        .attribute(.material): "material made_of made_from",
-        .place: "where which_side what_side which_hand which_part which_corner",
-        .activity: "doing",
-        .verbatim: "transcribe transcription read written printed say says text word words ocr",
-        .explanation: """
-        describe description caption summarize explain why compare how_do_i how_can how_would how_to
-        how_is main_idea conclude infer happening going_on how_are
-        """,
-        .wh: "what which who whose whom when how name identify",
-        .polar: "whether yes_or_no true_or_false",
-        .auxiliary: "is are was were do does did can could has have will would should",
-      ],
+      interrogatives: "what which who whose whom when how name identify",
       lightVerbs: """
         hold wear carry lying lie lay rest park parked hang mounted painted dressed use play eat
         ride walk sleep perched curled displayed taken reads says written
@@ -143,24 +125,8 @@ extension FunctionWords {
         .conclusion: "also daher deshalb somit",
         .answerLabel: "antwort antwort_lautet",
       ],
-      cues: [
-        .count: "wie_viele wieviele anzahl zähle",
-        .quantity: """
-        wie_viel wieviel wie_alt wie_spät wie_hoch kostet tempolimit uhrzeit preis welche_zahl
-        """,
-        .attribute(.color): "farbe farben",
-        .attribute(.shape): "form",
-        .attribute(.material): "material woraus",
-        .place: "wo wohin woher welcher_seite",
-        .activity: "macht machen tut tun",
-        .verbatim: "transkribiere lies geschrieben text wort steht_auf_dem_schild",
-        .explanation: """
-        beschreibe beschreiben beschreibung erkläre erklären warum wieso worum passiert
-        """,
-        .wh: "was welche welcher welches welchen welchem wer wen wem wann wie womit worauf nenne",
-        .polar: "ob ja_oder_nein",
-        .auxiliary: "ist sind gibt hat haben kann",
-      ],
+      interrogatives:
+        "was welche welcher welches welchen welchem wer wen wem wann wie womit worauf nenne",
       lightVerbs: """
         hält halten trägt tragen liegt liegen hängt hängen spielt spielen gespielt isst fährt
         schläft geparkt
@@ -204,20 +170,8 @@ extension FunctionWords {
         .conclusion: "donc ainsi en_conclusion",
         .answerLabel: "réponse réponse_finale",
       ],
-      cues: [
-        .count: "combien nombre_de nombre_d' compte comptez",
-        .quantity: "quelle_heure quel_âge vitesse température prix quel_numéro",
-        .attribute(.color): "couleur couleurs",
-        .attribute(.shape): "forme",
-        .attribute(.material): "matériau matière en_quoi",
-        .place: "où quel_côté",
-        .activity: "que_fait que_font",
-        .verbatim: "transcris transcrivez lis lisez écrit texte mot",
-        .explanation: "décris décrivez décrire description explique expliquez pourquoi se_passe",
-        .wh: "que qu' quel quelle quels quelles quoi qui quand comment lequel laquelle nomme",
-        .polar: "oui_ou_non",
-        .auxiliary: "est y",
-      ],
+      interrogatives:
+        "que qu' quel quelle quels quelles quoi qui quand comment lequel laquelle nomme",
       lightVerbs: "tient tiennent porte portent posé posée joue mange dort garé garée repose",
       adjectives: "vif vive brillant beau belle joli moderne simple rayé",
       numbers: """
@@ -258,22 +212,7 @@ extension FunctionWords {
         .conclusion: "así_que por_lo_tanto por_tanto en_conclusión",
         .answerLabel: "respuesta respuesta_final",
       ],
-      cues: [
-        .count: "cuántos cuántas cuantos cuantas número_de cuenta",
-        .quantity: "cuánto cuánta qué_hora precio qué_número",
-        .attribute(.color): "color colores",
-        .attribute(.shape): "forma",
-        .attribute(.material): "material",
-        .place: "dónde donde qué_lado",
-        .activity: "haciendo qué_hace qué_hacen",
-        .verbatim: "transcribe lee escrito dice texto palabra",
-        .explanation: """
-        describe describa descripción explica explique por_qué pasando ocurriendo ocurre sucede
-        """,
-        .wh: "qué cuál cuáles quién quiénes cuándo cómo nombra",
-        .polar: "sí_o_no",
-        .auxiliary: "hay es son está están",
-      ],
+      interrogatives: "qué cuál cuáles quién quiénes cuándo cómo nombra",
       lightVerbs: """
         sostiene sostienen sosteniendo sujeta lleva llevan llevando puesto juega jugando come
         comiendo duerme durmiendo descansando aparcado estacionado
@@ -312,19 +251,7 @@ extension FunctionWords {
         .conclusion: "所以 因此 综上",
         .answerLabel: "答案 最终答案",
       ],
-      cues: [
-        .count: "几 多少 数量",
-        .quantity: "几点 多少钱 多大 价格",
-        .attribute(.color): "颜色 什么颜色 什么色",
-        .attribute(.shape): "形状 什么形状",
-        .attribute(.material): "材料 材质 什么材料 什么材质",
-        .place: "哪里 哪儿 哪边 哪一边 哪一侧 位置 什么位置",
-        .activity: "做什么 干什么",
-        .verbatim: "写 文字 转录 读出",
-        .explanation: "描述 解释 为什么 介绍 总结 主要内容 说明 发生",
-        .wh: "什么 哪 谁 怎么 如何",
-        .polar: "吗 是否 有没有 是不是",
-      ],
+      interrogatives: "什么 哪 谁 怎么 如何",
       lightVerbs: "拿 穿 戴 放 停 挂 趴 吃 骑 玩 睡觉",
       adjectives: "可爱 漂亮 鲜艳",
       numbers: "零 一 二/两 三 四 五 六 七 八 九 十 百=100 千=1000")

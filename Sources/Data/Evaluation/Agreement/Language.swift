@@ -19,9 +19,6 @@ enum Language: Int, CaseIterable, Sendable {
 
   var vocabulary: Vocabulary { Vocabulary.all[rawValue] }
 
-  /// Whether adjectives follow their noun.
-  var isHeadInitial: Bool { self == .french || self == .spanish }
-
   /// Turns tokens without punctuation into terms. The longest known expression wins.
   func terms(of tokens: ArraySlice<Token>) -> [Term] {
     var terms: [Term] = []

@@ -6,7 +6,7 @@ extension ParsedReply {
   func polarity(for question: Question) -> Bool? {
     if let statedPolarity { return statedPolarity }
     let asked = question.terms.filter(\.isMeaningful)
-    guard question.kind == .polar, question.alternatives.isEmpty, !isHedged,
+    guard question.alternatives.isEmpty, !isHedged,
       !asked.contains(.negation), !asked.texts.contains("free")
     else { return nil }
     // "Nobody is in the water."
@@ -92,53 +92,5 @@ extension ParsedReply {
     }
     let found = Set(clauses.flatMap(chosen))
     return found.count == 1 && !isReversed ? found.first : nil
-  }
-
-  /// The members of a group, such as colors, that the reply gives to what the question is about.
-  func attributes(_ group: Term.Group, for question: Question) -> Set<String>? {
-    func isMember(_ term: Term) -> Bool {
-      term.group == group && !question.given.contains(term.text)
-    }
-    let candidates = statement.indices.filter {
-      !statement[$0].isNegated && statement[$0].terms.contains(where: isMember)
-    }
-    let aboutQuestion = candidates.first { statement[$0].mentions(question.given) }
-    let inFirstSentence = candidates.first {
-      statement[$0].sentence == firstSentence.first?.sentence
-    }
-    guard !isHedged, let first = inFirstSentence else { return nil }
-    let index =
-      aboutQuestion.flatMap { statement[$0].sentence == statement[first].sentence ? $0 : nil }
-      ?? first
-    let terms = statement[index].terms
-    guard !terms.contains(.or), !isCorrected(after: index) else { return nil }
-
-    // In "The car has black wheels and is red", the first run of adjectives is not about the car.
-    let runs = terms.split { ![.modifier, .and, .of].contains($0.role) }.filter {
-      $0.contains(where: isMember)
-    }
-    func noun(after run: ArraySlice<Term>) -> Term? {
-      terms.dropFirst(run.endIndex).first.flatMap {
-        $0.role == .content && run.last?.role != .and ? $0 : nil
-      }
-    }
-    func precedesGivenNoun(_ run: ArraySlice<Term>) -> Bool {
-      // The Chinese word for a color ends in a filler.
-      let next = terms.dropFirst(run.endIndex).first { language != .chinese || $0.role != .filler }
-      return question.given.contains(next?.text ?? "")
-    }
-    let own =
-      runs.first { noun(after: $0) == nil && language != .chinese }
-      ?? runs.first(where: precedesGivenNoun)
-    // In French and Spanish, an adjective after another noun looks like a predicate.
-    guard let run = language.isHeadInitial ? runs.first : own ?? runs.first else { return nil }
-    // In "It is cardboard and stands on wood", the answer is a word that is not in the group.
-    let earlier = terms[..<run.startIndex]
-    let hasOtherAnswer = earlier.contains {
-      $0.role == .content && !question.given.contains($0.text)
-    }
-    if hasOtherAnswer, earlier.contains(.preposition), earlier.contains(.and) { return nil }
-    let listed = run.endIndex == terms.count ? listItems(after: index).flatMap(\.terms) : []
-    return Set((run + listed).filter(isMember).texts)
   }
 }

@@ -22,7 +22,7 @@ extension ParsedReply {
     let hasOtherCondition = candidates.count > 1 && meetsCondition?.hasNoun == false
     let chosen =
       only(\.isEmphasized) ?? (hasOtherCondition ? meetsCondition : nil) ?? only(\.isTotal)
-      ?? leading(first, among: mentions, question)
+      ?? leading(first, among: mentions, question, isCounting: counted != nil)
     guard let chosen else { return nil }
     let terms = statement[chosen.clause].terms
     let isRange = terms.contains(.or) && terms.count { $0.role == .number } > 1
@@ -33,14 +33,13 @@ extension ParsedReply {
   /// The number of a reply that marks none as its answer. That is the first one about the question,
   /// unless it may be only a part, as in "two on the left and one on the right".
   private func leading(
-    _ first: NumberMention, among mentions: [NumberMention], _ question: Question
-  )
-    -> NumberMention?
-  {
+    _ first: NumberMention, among mentions: [NumberMention], _ question: Question,
+    isCounting: Bool
+  ) -> NumberMention? {
     if mentions.count == 1 || statement[first.clause].isIntroduction && first.isExplicit {
       return first
     }
-    guard case .number(.some) = question.kind else {
+    guard isCounting else {
       let aboutQuestion = mentions.first { statement[$0.clause].mentions(question.given) }
       let sentences = [aboutQuestion, first].map { $0.map { statement[$0.clause].sentence } }
       return sentences[0] == sentences[1] ? aboutQuestion : first

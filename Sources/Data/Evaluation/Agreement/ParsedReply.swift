@@ -6,8 +6,6 @@ struct ParsedReply: Sendable {
     var sentence: Int
     /// Whether a colon follows, so that it only introduces the next clause.
     var isIntroduction = false
-    /// Whether no punctuation separates it from the previous clause.
-    var isAttached = false
 
     var isNegated: Bool { terms.contains(.negation) }
     var isAside: Bool { terms.first?.role == .aside }
@@ -24,13 +22,14 @@ struct ParsedReply: Sendable {
   /// The yes or no that the reply says in so many words.
   let statedPolarity: Bool?
 
-  init(_ text: String, to question: Question) {
+  /// - Parameter expectsPolarity: it is compared with a yes or a no.
+  init(_ text: String, to question: Question, expectsPolarity: Bool = false) {
     let hasFrame = text.contains("\\boxed{") || text.contains("<answer>")
     let tokens = tokens(of: hasFrame ? answerText(of: text) : text)
     language = Language(of: tokens, fallback: question.language)
     clauses = Self.clauses(of: tokens, in: language)
     statement = Self.statement(in: clauses, for: question)
-    statedPolarity = Self.polarity(of: tokens, in: language, isAsked: question.kind == .polar)
+    statedPolarity = Self.polarity(of: tokens, in: language, isAsked: expectsPolarity)
   }
 
   /// The terms in which two replies must not differ, if they are to be the same in other words.
@@ -46,12 +45,6 @@ struct ParsedReply: Sendable {
       && !terms.contains { [.filler, .pronoun, .seeming].contains($0.role) }
   }
 
-  /// Whether the reply is a number, perhaps with a unit or another word after it.
-  var isBareNumber: Bool {
-    let roles = meaning.map(\.role)
-    return roles.filter { $0 != .unit } == [.number] || roles == [.number, .content]
-  }
-
   /// The clauses of the statement's first sentence that says anything, unlike "Sure!".
   var firstSentence: [Clause] {
     let first = statement.first { $0.terms.contains(where: \.isMeaningful) }
@@ -62,16 +55,6 @@ struct ParsedReply: Sendable {
   var isHedged: Bool {
     statement.first { $0.terms.contains { $0.isMeaningful || $0.role == .hedge } }?.terms
       .contains(.hedge) == true
-  }
-
-  /// The further items of a list that begins in a clause of the statement: "red, white and blue".
-  func listItems(after index: Int) -> [Clause] {
-    statement[(index + 1)...].prefix { $0.sentence == statement[index].sentence && isListItem($0) }
-  }
-
-  func isListItem(_ clause: Clause) -> Bool {
-    let allowed: [Term.Role] = [.and, .of, .definiteArticle, .indefiniteArticle]
-    return clause.terms.allSatisfy { $0.isNominal || allowed.contains($0.role) }
   }
 
   /// Whether a later clause may take one of the statement back: "It looks red, but it is orange".
@@ -95,7 +78,7 @@ struct ParsedReply: Sendable {
       rest = rest.dropFirst(words.count + 1)
       for (position, term) in language.terms(of: words).enumerated() {
         if position == 0 || [.aside, .contrast, .correction, .without].contains(term.role) {
-          clauses.append(Clause(terms: [], sentence: sentence, isAttached: position > 0))
+          clauses.append(Clause(terms: [], sentence: sentence))
         }
         var term = term.role == .without ? .negation : term
         if position == 0, term.text == "that" { term.role = .filler }
@@ -149,7 +132,7 @@ struct ParsedReply: Sendable {
 
   /// Finds a yes or no at the start of a reply, or as a clause of its own, such as "so no".
   ///
-  /// - Parameter isAsked: the question is polar, so that "No dogs are visible" says no, too.
+  /// - Parameter isAsked: a yes or no is expected, so that "No dogs are visible" says no, too.
   /// - Returns: nil if there is none, or if the reply says both.
   private static func polarity(of tokens: [Token], in language: Language, isAsked: Bool) -> Bool? {
     var found: Set<Bool> = []

@@ -11,10 +11,10 @@ public enum AnswerMatch: Sendable {
 /// An answer with which others are compared: the teacher's, or a label. This is comd's one
 /// definition of agreement for free text.
 ///
-/// It compares answers, and not their wording. The kind of the question decides what is taken from
-/// each reply: a letter, a yes or no, a number, one of the question's alternatives, or a phrase. So
-/// "3" agrees with "I can count three cups", and "I can count four cups" does not. No rule measures
-/// how many words two replies share. Where none applies, the match is `undecided`.
+/// The reference decides how it is compared (`ShortAnswer`). If it is a letter, a yes or no, a
+/// number or a few words, rules take the same from the other reply. So "3" agrees with "I can count
+/// three cups", and "I can count four cups" does not. A longer reference agrees only with its own
+/// text, and other replies are `undecided`.
 ///
 /// The rules know English, German, French, Spanish and Chinese. In other languages, more answers
 /// are undecided. `Tests/Fixtures/Agreement` has the model-labelled pairs on which they are
@@ -25,17 +25,19 @@ public struct ReferenceAnswer: Sendable {
 
   public let text: String
   private let question: Question
-  private let reply: ParsedReply
+  private var short: ShortAnswer?
 
   public init(_ text: String, to question: String) {
     self.text = text
     self.question = Question(String(question.suffix(Self.parsedBytesMax)))
-    reply = ParsedReply(String(text.prefix(Self.parsedBytesMax)), to: self.question)
+    guard text.utf8.count <= Self.parsedBytesMax else { return }
+    short = ShortAnswer(ParsedReply(text, to: self.question), text: text, to: self.question)
   }
 
   /// The text of a JSON field. It is an extracted value, such as a name, unless it is a sentence.
   public init(field text: String) {
-    self.init(text, to: words(of: text).count > 5 ? "Describe it." : "Transcribe it.")
+    self.init(text, to: "")
+    if words(of: text).count <= 5 { short = .verbatim }
   }
 
   /// A model's reply without its reasoning; nil if it has no answer, or is a refusal.
@@ -46,197 +48,88 @@ public struct ReferenceAnswer: Sendable {
     self.init(text, to: question)
   }
 
-  /// Whether its answer is a letter, a yes or no, a number or a phrase, so that most other answers
-  /// can be compared with it without a judge.
-  public var isShort: Bool {
-    if letter(in: text, reply) != nil || question.kind == .verbatim { return true }
-    if question.kind == .open { return reply.meaning.count <= 4 }
-    return reply.polarity(for: question) != nil || reply.alternative(for: question) != nil
-      || quantity(in: reply) != nil || attributes(in: reply) != nil
-      || question.kind != .polar && reply.phrases(for: question)?.isElaborated == false
-  }
+  /// Whether most other answers can be compared with it without a judge.
+  public var isShort: Bool { short != nil }
 
   /// Nil unless its answer is a yes or a no.
-  public var isYes: Bool? { reply.polarity(for: question) }
+  public var isYes: Bool? {
+    if case .yesOrNo(let isYes) = short { isYes } else { nil }
+  }
 
   /// Compares another reply with this one. An empty reply or a refusal is `different`.
   public func match(_ answer: String) -> AnswerMatch {
     if trimmed(answer) == trimmed(text) { return .same }
     if trimmed(answer).isEmpty || isRefusal(answer) { return .different }
     if normalised(answer) == normalised(text) { return .same }
-    guard max(answer.utf8.count, text.utf8.count) <= Self.parsedBytesMax else {
-      return question.kind == .verbatim ? .different : .undecided
-    }
-    let other = ParsedReply(answer, to: question)
-    return matchLetters(answer, other) ?? matchTranscriptions(answer, other)
-      ?? matchConclusions(other) ?? matchWording(other) ?? matchPhrases(other)
-      ?? matchRestatement(other) ?? .undecided
-  }
+    guard let short, answer.utf8.count <= Self.parsedBytesMax else { return .undecided }
 
-  // MARK: Rules, each of which returns nil if it does not apply
-
-  private func matchLetters(_ answer: String, _ other: ParsedReply) -> AnswerMatch? {
-    AnswerMatch(letter(in: text, reply), letter(in: answer, other))
-  }
-
-  /// The letter that a reply names, or that of the only choice whose words it has.
-  private func letter(in text: String, _ reply: ParsedReply) -> String? {
-    guard let choices = question.choices else { return nil }
-    if let letter = chosenLetter(in: text, choices: choices) { return letter }
-    let said = reply.firstSentence.flatMap(\.terms).filter(\.isMeaningful).texts
-    let named = zip(letters, choices).filter { _, choice in
-      let words = ParsedReply(choice, to: question).meaning.texts
-      return !words.isEmpty && said.contains(words)
-    }
-    return named.count == 1 && !said.contains(Term.negation.text) ? named[0].0 : nil
-  }
-
-  /// A transcription has to have the same words, but a sentence may quote it.
-  private func matchTranscriptions(_ answer: String, _ other: ParsedReply) -> AnswerMatch? {
-    // A scale "reads" a measurement, whose spelling does not matter.
-    let isMeasurement = [reply, other].contains { $0.isBareNumber && $0.meaning.count > 1 }
-    guard question.kind == .verbatim, !isMeasurement else { return nil }
-    let own = transcription(in: text, reply)
-    let others = transcription(in: answer, other)
-    if own.text == others.text { return .same }
-    return own.isCertain && others.isCertain ? .different : nil
-  }
-
-  /// - Returns: `isCertain` is false for a sentence about the text that does not set it off.
-  private func transcription(in text: String, _ reply: ParsedReply) -> (
-    text: String, isCertain: Bool
-  ) {
-    let frame = text.prefix { !"\"“„«「:：*".contains($0) }
-    let frameTerms = ParsedReply(String(frame), to: question).meaning.texts
-    let isFramed = frameTerms.contains {
-      question.given.contains($0) || ["read", "say"].contains($0)
-    }
-    let isSentence =
-      isFramed && frameTerms.allSatisfy { question.given.contains($0) || $0.count < 12 }
-    guard isSentence, frameTerms.count <= 6 else { return (normalised(text), true) }
-    let rest = text.dropFirst(frame.count).drop { "\"“„«「:：* \n".contains($0) }
-    let quoted = rest.prefix { !"\"”“»」*".contains($0) }
-    return quoted.isEmpty ? (normalised(text), false) : (normalised(String(quoted)), true)
-  }
-
-  /// Compares the chosen alternative, the yes or no, the number, or an attribute such as the color.
-  private func matchConclusions(_ other: ParsedReply) -> AnswerMatch? {
-    let replies = [reply, other]
-    if let match = AnswerMatch(reply.alternative(for: question), other.alternative(for: question)) {
-      return match
-    }
-    if let match = AnswerMatch(reply.polarity(for: question), other.polarity(for: question)) {
-      // "Yes, it is a cat" does not answer "Can you name the animal?" with yes.
-      let saysNothingElse = replies.contains { $0.clauses.count == 1 && $0.isBare }
-      let isAnswer = question.kind == .polar || saysNothingElse
-      if isAnswer || match == .different { return match }
-    }
-    // A bare number shows what a question such as "Which year?" asks for.
-    let isNumeric =
-      replies.contains(where: \.isBareNumber) && question.kind != .polar && question.kind != .open
-    if let own = quantity(in: reply, isNumeric: isNumeric),
-      let others = quantity(in: other, isNumeric: isNumeric)
-    {
-      let units = [own, others].compactMap(\.unit)
-      if units.count == 2, units[0].text != units[1].text {
-        // 500 g may be 0.5 kg, but 5 g is not 5 kg. Three cats may be three animals.
-        if units.allSatisfy({ $0.role == .unit }) {
-          return own.digits == others.digits ? .different : .undecided
-        }
-        if own.digits == others.digits, !question.asksForNumber { return nil }
+    let other = ParsedReply(answer, to: question, expectsPolarity: isYes != nil)
+    let match: AnswerMatch? =
+      switch short {
+      case .verbatim: .different
+      case .letter(let letter): AnswerMatch(letter, other.letter(in: answer, for: question))
+      case .alternative(let chosen): AnswerMatch(chosen, other.alternative(for: question))
+      case .yesOrNo(let isYes): matchPolarity(isYes, other)
+      case .number(let quantity, let counted):
+        other.quantity(counting: counted, for: question).map(quantity.match)
+      case .words(_, let isYes) where other.statedPolarity != nil:
+        AnswerMatch(isYes, other.statedPolarity) ?? .undecided
+      case .words(let own, _):
+        differsInEnding(answer)
+          ? .undecided : FewWords(other, to: question).map { own.match($0, given: question.given) }
       }
-      // 17:42 is 5:42 in the afternoon.
-      let minutes = [own, others].map { $0.digits.drop { $0 != ":" } }
-      if own.digits != others.digits, !minutes[0].isEmpty, minutes[0] == minutes[1], !units.isEmpty
-      {
-        return .undecided
+    return match ?? (isBesideThePoint(other, unlike: short) ? .different : .undecided)
+  }
+
+  /// "There are no dogs" may also answer how many there are.
+  private func matchPolarity(_ isYes: Bool, _ other: ParsedReply) -> AnswerMatch? {
+    let count = other.quantity(counting: nil, for: question)
+    return AnswerMatch(isYes, other.polarity(for: question))
+      ?? (isYes || !other.isBare ? nil : AnswerMatch("0", count?.digits))
+  }
+
+  /// "Hotels" names the same thing as "hotel", but it is a wrong transcription.
+  private func differsInEnding(_ answer: String) -> Bool {
+    let texts = [text, answer].map { words(of: $0) }
+    guard texts.allSatisfy({ $0.count == 1 }) else { return false }
+    let stems = [text, answer].map { ParsedReply($0, to: question).meaning }
+    return stems[0].count == 1 && stems[0][0].stem == nil
+      && stems[1].contains(where: stems[0][0].isRelated)
+  }
+
+  /// Whether a bare reply gives no answer of the kind that the reference gives.
+  private func isBesideThePoint(_ other: ParsedReply, unlike short: ShortAnswer) -> Bool {
+    let said = other.meaning
+    guard other.isBare || other.isHedged, said.count <= 3 else { return false }
+    return switch short {
+    case .number: !said.contains(.number) && !said.contains(.bound)
+    case .alternative: Set(said.texts).intersection(question.alternatives.texts).count != 1
+    case .yesOrNo:
+      said.allSatisfy {
+        !question.given.contains($0.text) && ![.number, .negation].contains($0.role)
       }
-      return own.digits == others.digits ? .same : .different
+    case .letter, .words, .verbatim: true
     }
-    if let own = attributes(in: reply), let others = attributes(in: other) {
-      let shades = replies.map { $0.attributes(.shade, for: question) }
-      return own == others && AnswerMatch(shades[0], shades[1]) != .different ? .same : .different
-    }
-    return isBesideThePoint(other, unlike: reply) || isBesideThePoint(reply, unlike: other)
-      ? .different : nil
-  }
-
-  private func quantity(in reply: ParsedReply, isNumeric: Bool = false) -> ParsedReply.Quantity? {
-    if case .number(let counted) = question.kind {
-      return reply.quantity(counting: counted, for: question)
-    }
-    return isNumeric ? reply.quantity(counting: nil, for: question) : nil
-  }
-
-  private func attributes(in reply: ParsedReply) -> Set<String>? {
-    guard case .attribute(let group) = question.kind else { return nil }
-    return reply.attributes(group, for: question)
-  }
-
-  /// Whether a short reply gives no answer of the kind that the other one gives.
-  private func isBesideThePoint(_ short: ParsedReply, unlike other: ParsedReply) -> Bool {
-    let said = short.meaning
-    guard said.count <= 3 else { return false }
-    if quantity(in: other) != nil { return !said.contains(.number) && !said.contains(.bound) }
-    if other.alternative(for: question) != nil {
-      return short.isBare && Set(said.texts).intersection(question.alternatives.texts).count > 1
-    }
-    let isUnrelated = said.allSatisfy { !question.given.contains($0.text) && $0.role != .number }
-    return question.kind == .polar && other.statedPolarity != nil && short.statedPolarity == nil
-      && isUnrelated && !said.contains(.negation) && (short.isBare || short.isHedged)
-  }
-
-  /// Compares replies that have the same words, apart from function words and from one place.
-  private func matchWording(_ other: ParsedReply) -> AnswerMatch? {
-    let own = reply.meaning
-    let others = other.meaning
-    if own.texts == others.texts { return own.isEmpty ? nil : .same }
-    if own.isEmpty || others.isEmpty { return .different }
-
-    func isFactual(_ term: Term) -> Bool { term.role == .number || term.role == .negation }
-    let rests = [own, others].map { $0.filter { !isFactual($0) }.texts }
-    let facts = [own, others].map { $0.filter(isFactual) }
-    if rests[0] == rests[1], !rests[0].isEmpty {
-      // "Dogs" may be "two dogs".
-      let onlyAddsNumbers = facts.contains(where: \.isEmpty) && !facts.joined().contains(.negation)
-      return onlyAddsNumbers ? nil : .different
-    }
-
-    guard question.kind == .open else { return nil }
-    if reply.isBare, other.isBare, !isNested(own, others) { return .different }
-    guard let (removed, inserted) = substitution(own, others) else { return nil }
-    return removed.contains { term in inserted.contains(where: term.excludes) } ? .different : nil
-  }
-
-  /// In any language, a bare answer agrees with a reply that only adds words of the question to it.
-  private func matchRestatement(_ other: ParsedReply) -> AnswerMatch? {
-    let asked = Set(question.terms.filter { $0.role != .negation }.texts)
-    return [(reply, other), (other, reply)].contains { bare, longer in
-      let added = longer.meaning.texts.filter { !asked.contains($0) }
-      return bare.isBare && !added.isEmpty && bare.meaning.texts == added
-    } ? .same : nil
-  }
-
-  /// Compares the phrases that answer a question with a short answer.
-  private func matchPhrases(_ other: ParsedReply) -> AnswerMatch? {
-    let areBare = reply.isBare && other.isBare
-    switch question.kind {
-    case .open: return nil
-    case .number where !areBare || (reply.meaning + other.meaning).contains(.bound): return nil
-    case .polar:
-      // In a language that the rules do not know, any question looks like a polar one.
-      guard areBare, reply.statedPolarity == nil, other.statedPolarity == nil else { return nil }
-    default: break
-    }
-    // One reply names an alternative, and the other may describe it.
-    let namesAlternative = [reply, other].contains { $0.alternative(for: question) != nil }
-    if namesAlternative, !areBare { return nil }
-    return PhraseComparison(reply, other, to: question).match()
   }
 }
 
-private func isNested(_ a: [Term], _ b: [Term]) -> Bool {
-  Set(a.texts).isSubset(of: b.texts) || Set(b.texts).isSubset(of: a.texts)
+extension ParsedReply.Quantity {
+  fileprivate func match(_ other: Self) -> AnswerMatch {
+    let units = [unit, other.unit].compactMap(\.self)
+    if units.count == 2, units[0].text != units[1].text {
+      // 500 g may be 0.5 kg, but 5 g is not 5 kg. Three cats may be three animals.
+      if units.allSatisfy({ $0.role == .unit }) {
+        return digits == other.digits ? .different : .undecided
+      }
+      if digits == other.digits { return .undecided }
+    }
+    // 17:42 is 5:42 in the afternoon.
+    let minutes = [digits, other.digits].map { $0.drop { $0 != ":" } }
+    if digits != other.digits, !minutes[0].isEmpty, minutes[0] == minutes[1], !units.isEmpty {
+      return .undecided
+    }
+    return digits == other.digits ? .same : .different
+  }
 }
 
 extension AnswerMatch {

@@ -13,7 +13,6 @@ struct Vocabulary: Sendable {
   /// The terms that are also recognized in other forms, by their stems.
   private(set) var inflectedTerms: [String: Term] = [:]
   private(set) var numbers: [String: Int] = [:]
-  private(set) var cues = Expressions<Question.Cue>()
   /// The words by which the language is recognized.
   private(set) var functionWords: Set<String> = []
 
@@ -25,12 +24,7 @@ struct Vocabulary: Sendable {
         if entry.count == 1 { functionWords.insert(entry[0]) }
       }
     }
-    for (cue, list) in lists.cues {
-      for entry in entries(of: list) {
-        cues[entry] = cue
-        if entry.count == 1 { functionWords.insert(entry[0]) }
-      }
-    }
+    functionWords.formUnion(entries(of: lists.interrogatives).joined())
     for entry in entries(of: lists.lightVerbs) {
       add(Term(role: .lightVerb, text: language.stem(of: entry.joined())), as: entry, in: language)
     }

@@ -15,10 +15,13 @@ extension InstructionVerdict {
   /// What to try, the most useful first.
   package var advice: [String] {
     switch outcome {
-    case .improved:
+    case .improved, .moreSimilar:
       let isOpen = lossCurve.map { $0.trend != .flat } ?? false
       let more = "For more answers, add images and raise --max-teacher-requests, in a new --dir."
-      return (isOpen ? [more] : []) + adviceOnWeakSkills
+      let reading =
+        "Read its answers in report.html. To have them scored, set a `models.judge` in a new --dir."
+      let isUnread = outcome == .moreSimilar && sentences?.relativeScore == nil
+      return (isUnread ? [reading] : []) + (isOpen ? [more] : []) + adviceOnWeakSkills
     case .worse:
       return []
     // With fewer questions, no judge would be enough.
@@ -42,7 +45,7 @@ extension InstructionVerdict {
 
   /// Nil unless the agreement of several fine-tuned students leads up to the saved one.
   private var extrapolation: String? {
-    guard iteration == curve.count - 1, let saved = curve.last else { return nil }
+    guard sentences == nil, iteration == curve.count - 1, let saved = curve.last else { return nil }
     return agreementAfterDoubling(curve.dropFirst().map { ($0.requests, $0.agreement.value) }).map {
       doublingSentence("requests for training", from: saved.agreement.value, to: $0)
     }

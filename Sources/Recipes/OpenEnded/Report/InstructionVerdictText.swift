@@ -13,11 +13,22 @@ extension InstructionVerdict {
   /// Some answers always improve by chance, so they would suggest progress where there is none.
   private var shownAsLearned: [Question] { hasImproved ? learned : [] }
 
+  /// The agreement that is shown. Long answers have scores of their own, if they are many.
+  private var shown: (overall: Agreement, skills: [Agreement])? {
+    sentences == nil ? (overall, skills) : shortAnswers.map { ($0.overall, $0.skills) }
+  }
+
+  private var shownCurve: (name: String, points: [Point]) {
+    sentences.map { ("ROUGE-L", $0.curve) } ?? ("agreement", curve)
+  }
+
   package var text: String {
     let parts = [
       ([headline] + findings).joined(separator: "\n"),
-      textTable(skillTable.header, skillTable.rows), textTable(curveTable.header, curveTable.rows),
-      lossCurve?.text ?? "",
+      sentences.map { textTable($0.table.header, $0.table.rows) } ?? "",
+      skillTable.map { textTable($0.header, $0.rows) } ?? "",
+      textTable(curveTable.header, curveTable.rows), lossCurve?.text ?? "",
+      examplesText("Some of its long answers", sentences?.examples ?? []),
       examplesText("What the student has learned", shownAsLearned),
       examplesText("Where it still disagrees", failures), remarks.joined(separator: "\n"),
     ]
@@ -38,7 +49,8 @@ extension InstructionVerdict {
       }
       return "<h2>\(title)</h2><section class=\"cards\">\(cards.joined(separator: "\n"))</section>"
     }
-    let cards = (shownAsLearned.prefix(2) + failures).prefix(3).map { example in
+    let examples = sentences?.examples ?? shownAsLearned.prefix(2) + failures
+    let cards = examples.prefix(3).map { example in
       imageCard(
         example.images.first.flatMap(image), name: shortened(example.text),
         [
@@ -52,9 +64,11 @@ extension InstructionVerdict {
       examples: Overview.gallery("The student before and after fine-tuning", cards))
     return """
       \(overview.html)
-      \(htmlTable("Agreement with the teacher, by skill", skillTable))
+      \(sentences.map { htmlTable("Long answers, compared with the teacher's", $0.table) } ?? "")
+      \(skillTable.map { htmlTable("Agreement with the teacher, by skill", $0) } ?? "")
       <p>\(escaped(remarks.joined(separator: " ")))</p>
       \(lossCurve?.html ?? "")
+      \(section("Some of its long answers", sentences?.examples ?? []))
       \(section("What the student has learned", shownAsLearned))
       \(section("Where it still disagrees", failures))
       \(input.map { htmlTable("Image resolutions that were compared", $0.table) } ?? "")
@@ -64,6 +78,7 @@ extension InstructionVerdict {
   private var headline: String {
     switch outcome {
     case .improved: "The student has improved."
+    case .moreSimilar: "The student's answers have become more similar to the teacher's."
     case .worse: "The student has become worse: try a lower --learning-rate."
     case .guessing:
       "The student does not seem to use the image: it is not clearly worse with another image."
@@ -85,9 +100,10 @@ extension InstructionVerdict {
   }
 
   private var iterationSentence: String? {
-    guard curve.count > 2 else { return nil }
-    let agreements = curve.dropFirst().map { wholePercent($0.agreement.value) }
-    return "Its agreement after each iteration was \(agreements.joined(separator: ", ")). "
+    let (name, points) = shownCurve
+    guard points.count > 2 else { return nil }
+    let values = points.dropFirst().map { wholePercent($0.agreement.value) }
+    return "Its \(name) after each iteration was \(values.joined(separator: ", ")). "
       + "The student of iteration \(iteration) is saved."
   }
 
@@ -97,6 +113,13 @@ extension InstructionVerdict {
   }
 
   private var measurements: [String] {
+    if let sentences {
+      let short = shortAnswers.map { part in
+        "On the \(part.overall.questions) questions with short answers, its agreement with the "
+          + "teacher is \(part.overall.comparison(percent))."
+      }
+      return sentences.measurements + [short].compactMap(\.self)
+    }
     let hasOwnSample = hasJudgedSample && (judgedAnswers ?? 0) >= Self.judgedSampleMin
     let afterIsBound = unmeasuredAnswers != nil && !hasOwnSample
     let beforeIsBound = unmeasuredAnswersBefore != nil && !hasJudgedSample
@@ -126,7 +149,8 @@ extension InstructionVerdict {
   }
 
   private var matchedSentence: String? {
-    guard let control = overall.matchedControl, let gain = overall.gainOverMatchedControl,
+    guard let overall = shown?.overall, let control = overall.matchedControl,
+      let gain = overall.gainOverMatchedControl,
       overall.usesImage
     else { return nil }
     return "Given images of the same kind, it agrees on \(percent(control.value)), which is "
@@ -165,7 +189,7 @@ extension InstructionVerdict {
   }
 
   private var judgeSentence: String? {
-    guard let judgedAnswers, answersWithoutScores == nil else { return nil }
+    guard let judgedAnswers, answersWithoutScores == nil, sentences == nil else { return nil }
     let sample = unmeasuredAnswers.map {
       ", a random sample of the \($0 + judgedAnswers) that need it"
     }
@@ -215,7 +239,8 @@ extension InstructionVerdict {
     return sentences
   }
 
-  private var skillTable: Table {
+  private var skillTable: Table? {
+    guard let (overall, skills) = shown else { return nil }
     let hasControl = overall.control != nil
     let rows = ((skills.count > 1 ? skills : []) + [overall]).map { row in
       let own = [wholePercent(row.before.value), row.after.text, row.change.points]
@@ -226,24 +251,29 @@ extension InstructionVerdict {
       return [shortened(row.name), "\(row.questions)"] + own
         + (hasControl ? control.map { $0 ?? "–" } : [])
     }
-    let header = ["skill", "questions", "before", "after", "gain in points"]
+    let header = [
+      sentences == nil ? "skill" : "short answers", "questions", "before", "after",
+      "gain in points",
+    ]
     return (header + (hasControl ? ["control", "matched", "gain over matched"] : []), rows)
   }
 
   private var curveTable: Table {
-    let rows = curve.enumerated().map { index, point in
+    let rows = shownCurve.points.enumerated().map { index, point in
       let name =
         index == 0 ? "before" : index == iteration ? "\(index) (the saved student)" : "\(index)"
       return [name, grouped(point.requests), point.agreement.text]
     }
-    return (["iteration", "requests for training", "agreement"], rows)
+    return (["iteration", "requests for training", shownCurve.name], rows)
   }
 
   private var chart: String {
+    let (name, curve) = shownCurve
     let line = ChartLine(
       name: "student", points: curve.map { (Double($0.requests), $0.agreement.value) },
       intervals: curve.map { ($0.agreement.lower, $0.agreement.upper) })
-    return lineChart("Agreement by the number of requests", [line], top: 1, tick: wholePercent)
+    let title = name.prefix(1).uppercased() + name.dropFirst() + " by the number of requests"
+    return lineChart(title, [line], top: 1, tick: wholePercent)
   }
 
   private func examplesText(_ title: String, _ examples: [Question]) -> String {
@@ -284,11 +314,11 @@ extension LossCurve {
 }
 
 extension Estimate {
-  fileprivate var range: String { String(format: "%.0f to %.0f", 100 * lower, 100 * upper) }
+  var range: String { String(format: "%.0f to %.0f", 100 * lower, 100 * upper) }
   fileprivate var text: String { "\(wholePercent(value)) (\(range))" }
 
   /// A change, in percentage points.
-  fileprivate var points: String {
+  var points: String {
     String(format: "%+.0f (%+.0f to %+.0f)", 100 * value, 100 * lower, 100 * upper)
   }
 }

@@ -40,6 +40,9 @@ struct ValidationAnswers {
     var position: Int
     /// Nil if the judge has given no scores.
     var agrees: Bool?
+    /// See `InstructionVerdict.Answer.score`.
+    var score: Double?
+    var teacherScore: Double?
   }
 
   private(set) var rows: [Row] = []
@@ -89,10 +92,11 @@ struct ValidationAnswers {
         text: asked.text, images: asked.images, skill: asked.skill, teacher: reference.text,
         answers: students.map { compared($0[item]) })
       question.group = groups[item]
+      question.isLong = reference.isShort ? nil : true
       // A failed job must not count as a mistake of the control, which would flatter the student.
       if !asked.images.isEmpty { question.control = control[item].map(compared) }
-      // Each long answer takes the judge's requests.
-      question.matched = matched[item]?.prefix(reference.isShort ? .max : 1).map(compared)
+      // The judge reads too few long answers to tell their skills apart.
+      if reference.isShort { question.matched = matched[item]?.map(compared) }
       rows.append(Row(item: item, asked: asked, reference: reference, question: question))
     }
   }
@@ -102,9 +106,11 @@ struct ValidationAnswers {
     for (index, row) in rows.enumerated() {
       for judgment in byItem[row.item] ?? [] where row.undecided.contains(judgment.position) {
         let text = row.answers[judgment.position].text
-        let judged = InstructionVerdict.Answer(
+        var judged = InstructionVerdict.Answer(
           text, agreement: judgment.agrees == true ? 1 : 0,
           gradedBy: judgment.agrees == nil ? .judgeWithoutScores : .judge)
+        judged.score = judgment.score
+        judged.teacherScore = judgment.teacherScore
         let question = rows[index].question
         rows[index].question.answers = question.answers.map { $0.text == text ? judged : $0 }
         if question.control?.text == text { rows[index].question.control = judged }

@@ -52,8 +52,8 @@ struct VerdictJudge {
       var reserve = Reserve(trial: try await testJudge(on: rows, within: available))
       reserve.requests = try run.store.jobCount(of: .validationJudgeTrial)
       if method.verdictScores(after: reserve.trial) != nil {
-        // Each iteration's student and both controls will answer, too.
-        let answers = needy.reduce(0) { $0 + ($1.reference.isShort ? 1 : method.iterations + 3) }
+        // Each iteration's student and the control will answer, too.
+        let answers = needy.reduce(0) { $0 + ($1.reference.isShort ? 1 : method.iterations + 2) }
         reserve.requests = min(available, reserve.requests + Self.requestsPerAnswer * answers)
         await run.show(
           .notice(
@@ -129,6 +129,9 @@ struct VerdictJudge {
       var judgment = ValidationAnswers.Judgment(item: answer.row.item, position: answer.position)
       if let one = teacherFirst[index], let other = studentFirst[index] {
         judgment.agrees = judgeFindsAgreement(teacherFirst: one, studentFirst: other)
+        let means = meanScores(teacherFirst: one, studentFirst: other)
+        judgment.score = means.student
+        judgment.teacherScore = means.teacher
       }
       return judgment
     }

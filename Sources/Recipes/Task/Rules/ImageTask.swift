@@ -202,6 +202,11 @@ extension ImageTask {
       && agree(value(of: a), value(of: b), at: root, acceptsUndecided: true)
   }
 
+  /// Whether an answer is free text that says more than rules can compare.
+  func isLongText(_ text: String) -> Bool {
+    choices == nil && schema == nil && !ReferenceAnswer(text, to: prompt).isShort
+  }
+
   /// For each top-level field of a JSON reference, whether an answer agrees in it.
   public func agreementByField(_ answer: String, _ reference: String) -> [(String, Bool)] {
     guard case .object(let members) = value(of: reference) else { return [] }

@@ -225,7 +225,7 @@ struct VerdictTests {
         "The temperature on the display is 5 degrees", false
       ),
       ("There is a helmet on the worker's head", "There is no helmet on the worker's head", false),
-      ("The worker isn't wearing a helmet today", "The worker is not wearing a helmet today", true),
+      ("The worker isn't wearing a helmet today", "The worker wears a helmet today", false),
       ("Two dogs run over a wide green field", "Three dogs run over a wide green field", false),
       ("The cup stands left of the big plate", "The cup stands right of the big plate", false),
       ("The black cat is sitting on the box", "The black cat is sitting in the box", false),
@@ -234,7 +234,7 @@ struct VerdictTests {
         "The door is not open but the window is open", false
       ),
       ("The old dog bites the young man", "The young man bites the old dog", false),
-      ("The image shows a red car on a street", "This is a red car on the street.", true),
+      ("The image shows a red car on a street", "the image shows the red car on a street.", true),
       (
         "A tall man in a worn coat walks past a small bakery, carrying two heavy bags through falling snow",
         "A tall man in a worn coat strolls past a small bakery, carrying two heavy bags through falling snow",
@@ -248,17 +248,19 @@ struct VerdictTests {
   @Test("does not reject a student for descriptions that only a reader could compare")
   func undecided() {
     let teacher = "A tall man in a worn coat walks past a small bakery."
-    func verdict(prompt: String) -> Verdict {
-      let answers = rows(50, teacher: teacher, student: "Somebody strolls by a shop selling bread.")
-      return Verdict(ImageTask(prompt: prompt, answer: .text), answers, training: [])
+    func verdict(equal: Int) -> Verdict {
+      let answers =
+        rows(50 - equal, teacher: teacher, student: "Somebody strolls by a shop selling bread.")
+        + rows(equal, teacher: teacher, student: teacher)
+      return Verdict(ImageTask(prompt: "What is here?", answer: .text), answers, training: [])
     }
-    let described = verdict(prompt: "Describe the image.")
+    let described = verdict(equal: 0)
     #expect(described.outcome == .unknown && described.agreement.student.count == 0)
     #expect(
       described.wording.cautions.contains {
         $0.hasPrefix("50 of the student's 50 answers were not")
       })
-    #expect(verdict(prompt: "Transcribe the text.").outcome == .notGoodEnough)
+    #expect(verdict(equal: 10).outcome == .notGoodEnough)
   }
 
   @Test("forgives no word of a template, however long that is and however many there are")

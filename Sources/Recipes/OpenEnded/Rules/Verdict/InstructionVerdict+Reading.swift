@@ -1,5 +1,5 @@
 extension InstructionVerdict.Answer {
-  private enum Keys: String, CodingKey { case text, agreement, gradedBy }
+  private enum Keys: String, CodingKey { case text, agreement, gradedBy, score, teacherScore }
 
   /// A report of 3.0 names no grader, because rules have compared all of its answers.
   public init(from decoder: any Decoder) throws {
@@ -8,5 +8,7 @@ extension InstructionVerdict.Answer {
       fields.decode(String.self, forKey: .text),
       agreement: fields.decode(Double.self, forKey: .agreement),
       gradedBy: fields.decodeIfPresent(Grader.self, forKey: .gradedBy) ?? .rules)
+    score = try fields.decodeIfPresent(Double.self, forKey: .score)
+    teacherScore = try fields.decodeIfPresent(Double.self, forKey: .teacherScore)
   }
 }

@@ -27,6 +27,9 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     /// 1 if it agrees with the teacher's answer, and otherwise 0, also if it is not measured.
     public var agreement: Double
     public var gradedBy: Grader
+    /// The judge's mean scores for it, and for the teacher's answer beside it.
+    public var score: Double?
+    public var teacherScore: Double?
 
     public init(_ text: String, agreement: Double, gradedBy: Grader = .rules) {
       self.text = text
@@ -56,6 +59,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     public var matched: [Answer]?
     /// See `Estimate.Observation.group`.
     public var group: Int?
+    /// Whether the teacher's answer is too long for rules; absent if it is not.
+    public var isLong: Bool?
 
     public init(text: String, images: [Digest], skill: String, teacher: String, answers: [Answer]) {
       self.text = text
@@ -97,6 +102,13 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     }
   }
 
+  /// The agreement on some of the questions.
+  public struct Part: Codable, Equatable, Sendable {
+    public var overall: Agreement
+    /// With the highest agreement first.
+    public var skills: [Agreement]
+  }
+
   /// A point of the learning curve.
   public struct Point: Codable, Equatable, Sendable {
     /// The requests to teacher, judge and augmentor that this student's training data has taken.
@@ -111,6 +123,10 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var overall: Agreement
   /// With the highest agreement first.
   public var skills: [Agreement]
+  /// Absent unless at least a tenth of the teacher's answers are long. With them, `shortAnswers` has
+  /// the other questions, unless those are very few.
+  public var sentences: Sentences?
+  public var shortAnswers: Part?
   /// One point before fine-tuning, and one after each iteration.
   public var curve: [Point]
   /// The learning curve within the only iteration; absent if there are several, or if it is short.
@@ -167,14 +183,17 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     images = Set(questions.flatMap(\.images)).count
     // The saved student is the best of these, so each interval has to hold for all (Bonferroni).
     let tail = Estimate.standardTail / Double(max(1, requests.count - 1))
-    overall = Agreement("all", on: questions, after: iteration, tail: tail, matchedTail: tail)
-    // Likewise, the skills share a risk of 5 % of beating the matched control by chance.
-    let bySkill = Self.bySkill(questions)
-    let matchedTail = min(tail, 2 * tail / Double(bySkill.count))
-    skills = bySkill.map {
-      Agreement($0.key, on: $0.value, after: iteration, tail: tail, matchedTail: matchedTail)
+    let all = Part(questions, after: iteration, tail: tail)
+    overall = all.overall
+    skills = all.skills
+    let long = questions.filter { $0.isLong == true }
+    let short = questions.filter { $0.isLong != true }
+    if 10 * long.count >= questions.count {
+      sentences = Sentences(long, requests: requests, iteration: iteration, tail: tail)
     }
-    skills.sort { ($1.after.value, $0.name) < ($0.after.value, $1.name) }
+    if sentences != nil, short.count >= Sentences.questionsMin {
+      shortAnswers = Part(short, after: iteration, tail: tail)
+    }
     curve = requests.enumerated().map { index, requests in
       Point(
         requests: requests, agreement: questions.estimate(tail: tail) { ($0.answers[index], nil) })
@@ -206,13 +225,10 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
       of: questions.filter { disagrees($0.answers[iteration]) }, upTo: iteration)
   }
 
-  /// Whether the student is better than before, and that is not owed to guessing.
-  public var hasImproved: Bool { overall.isBetter && (overall.usesImage || images == 0) }
-
   /// The skills in which the student beats both its earlier self and the matched control. There are
   /// none unless it beats the control overall.
   public var learnedSkills: [Agreement] {
-    guard overall.usesImage || images == 0 else { return [] }
+    guard usesImage || images == 0 else { return [] }
     return skills.filter { $0.isBetter && ($0.beatsMatchedControl || $0.control == nil) }
   }
 
@@ -225,15 +241,18 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
     }
   }
 
-  private static func bySkill(_ questions: [Question]) -> [String: [Question]] {
+  /// The indices of each skill's questions.
+  static func bySkill(_ questions: [Question]) -> [String: [Int]] {
     let counts = Dictionary(grouping: questions, by: \.skill).mapValues(\.count)
     let mostFrequentFirst = counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
     let listed = Set(mostFrequentFirst.prefix(skillsMax).map(\.key))
-    return Dictionary(grouping: questions) { listed.contains($0.skill) ? $0.skill : "other" }
+    return Dictionary(grouping: questions.indices) {
+      listed.contains(questions[$0].skill) ? questions[$0].skill : "other"
+    }
   }
 
   /// Random questions, in which no skill repeats before all have occurred.
-  private static func examples(of questions: [Question], upTo iteration: Int) -> [Question] {
+  static func examples(of questions: [Question], upTo iteration: Int) -> [Question] {
     var random = SeededRandom(seed: 1, "verdict examples")
     var occurrences: [String: Int] = [:]
     let ranked = random.shuffled(questions).map { question in
@@ -245,128 +264,5 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
       example.answers = Array(question.answers[...iteration])
       return example
     }
-  }
-}
-
-extension InstructionVerdict.Agreement {
-  fileprivate init(
-    _ name: String, on asked: [InstructionVerdict.Question], after iteration: Int, tail: Double,
-    matchedTail: Double
-  ) {
-    self.name = name
-    questions = asked.count
-    before = asked.estimate(tail: tail) { ($0.answers[0], nil) }
-    after = asked.estimate(tail: tail) { ($0.answers[iteration], nil) }
-    change = asked.estimate(tail: tail) { ($0.answers[iteration], $0.answers[0]) }
-      .moved(to: after.value - before.value)
-    guard asked.contains(where: { $0.control != nil }) else { return }
-    // A question without an image is its own control.
-    let control = asked.estimate(tail: tail) { ($0.control ?? $0.answers[iteration], nil) }
-    let gain = asked.estimate(tail: tail) {
-      ($0.answers[iteration], $0.control ?? $0.answers[iteration])
-    }
-    self.control = control
-    gainOverControl = gain.moved(to: after.value - control.value)
-
-    guard asked.contains(where: { $0.matched != nil }) else { return }
-    // Each question is paired with as many matches, and those pairs are not independent.
-    let repeats = MatchedImages.matchesMax
-    let pairs = asked.enumerated().flatMap { position, question in
-      (0..<repeats).map { rank -> InstructionVerdict.Question in
-        var pair = question
-        pair.group = question.group ?? -1 - position
-        pair.control = question.matched.flatMap { $0.dropFirst(rank).first ?? $0.first }
-        return pair
-      }
-    }
-    let matched = pairs.estimate(tail: matchedTail, repeats: repeats) {
-      ($0.control ?? $0.answers[iteration], nil)
-    }
-    let matchedGain = pairs.estimate(tail: matchedTail, repeats: repeats) {
-      ($0.answers[iteration], $0.control ?? $0.answers[iteration])
-    }
-    matchedControl = matched
-    gainOverMatchedControl = matchedGain.moved(to: after.value - matched.value)
-  }
-}
-
-extension Estimate {
-  /// With a judged sample, a paired difference weights the questions otherwise than its two terms
-  /// do. This gives it their difference as its value, and an interval that holds for both values.
-  fileprivate func moved(to difference: Double) -> Estimate {
-    let shift = difference - value
-    guard abs(shift) > 1e-9 else { return self }
-    return Estimate(
-      value: difference, lower: max(-1, lower + min(0, shift)), upper: min(1, upper + max(0, shift))
-    )
-  }
-}
-
-extension [InstructionVerdict.Question] {
-  fileprivate typealias Answer = InstructionVerdict.Answer
-
-  /// The mean agreement of one answer to each question, or its gain over a baseline.
-  ///
-  /// The judge reads a random sample of the questions that need it, which stands for the rest of
-  /// them. Any other unmeasured answer counts as a disagreement, and the interval reaches from the
-  /// case that is worst for the student to the best. That includes those of the sample without
-  /// scores, because a judge does not fail at random.
-  ///
-  /// - Parameter repeats: how often each question occurs.
-  fileprivate func estimate(
-    tail: Double, repeats: Int = 1, _ select: (Element) -> (answer: Answer, baseline: Answer?)
-  )
-    -> Estimate
-  {
-    let rows = map { question in
-      let (answer, baseline) = select(question)
-      return Row(answer: answer, baseline: baseline, group: question.group)
-    }
-    let unasked = rows.count { $0.grader == .nobody }
-    let sampled = rows.count(where: \.isSampled)
-    let hasSample =
-      rows.count { $0.grader == .judge } >= repeats * InstructionVerdict.judgedSampleMin
-    let counted = hasSample ? rows.filter { $0.grader != .nobody } : rows
-    let sampleWeight = hasSample ? Double(sampled + unasked) / Double(sampled) : 1
-    func estimate(of value: (Row) -> Double) -> Estimate {
-      let observations = counted.map {
-        Estimate.Observation(value($0), group: $0.group, weight: $0.isSampled ? sampleWeight : 1)
-      }
-      return rows[0].baseline == nil
-        ? Estimate(ofCredits: observations, tail: tail)
-        : Estimate(ofChanges: observations, tail: tail)
-    }
-    let measured = estimate(of: \.value)
-    if counted.allSatisfy({ $0.range.lowerBound == $0.range.upperBound }) { return measured }
-    let worst = estimate(of: \.range.lowerBound)
-    let best = estimate(of: \.range.upperBound)
-    return Estimate(value: measured.value, lower: worst.lower, upper: best.upper)
-  }
-
-  private struct Row {
-    var answer: Answer
-    var baseline: Answer?
-    var group: Int?
-
-    /// Two equal answers agree with the teacher equally, whether or not they are measured.
-    private var isTie: Bool { answer == baseline }
-
-    var value: Double { answer.agreement - (baseline?.agreement ?? 0) }
-
-    /// The values that are possible.
-    var range: ClosedRange<Double> {
-      if isTie { return 0...0 }
-      let lowest = baseline?.isMeasured == false ? value - 1 : value
-      let highest = answer.isMeasured ? value : value + 1
-      return lowest...highest
-    }
-
-    var grader: Answer.Grader {
-      let graders = isTie ? [] : [answer.gradedBy, baseline?.gradedBy]
-      let leastKnownFirst: [Answer.Grader] = [.nobody, .judgeWithoutScores, .judge]
-      return leastKnownFirst.first { graders.contains($0) } ?? .rules
-    }
-
-    var isSampled: Bool { grader == .judge || grader == .judgeWithoutScores }
   }
 }

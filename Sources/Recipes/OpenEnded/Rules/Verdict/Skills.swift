@@ -29,7 +29,7 @@ private let skillOfKeyword = Dictionary(
 
 /// The first skill with a matching keyword wins: "How many cups are on the left?" is counting.
 private let skillKeywords: [(skill: String, keywords: String)] = [
-  ("description", "describe, description, caption, summarize"),
+  ("description", "describe, description, caption, summarize, alt text"),
   ("reasoning", "why, explain, infer, inferred, suggest, suggests, likely, might, purpose"),
   ("counting", "how many, number of, count, more, fewer"),
   ("color", "color, colors, colour, colours"),

@@ -84,7 +84,12 @@ extension Verdict.Measurements {
     let undecided = rows.count { row in
       row.student.map { task.isUndecided($0.text, row.teacher ?? "") } ?? false
     }
-    undecidedImages = undecided > 0 ? undecided : nil
+    // Descriptions are hardly ever equal. If many long answers are, they are transcriptions or
+    // follow a template, and any difference is an error.
+    let equal = rows.count { row in
+      task.isLongText(row.teacher ?? "") && row.student?.text == row.teacher
+    }
+    undecidedImages = undecided > 4 * equal ? undecided : nil
 
     let names = task.choices?.names ?? []
     for name in names {
