@@ -12,6 +12,9 @@
 // takes, so that threads stay awake between kernels, and an idle pool costs nothing.
 enum { CK_SPINS = 4000 };
 
+// A bit of `gate`: threads may still join the run in progress.
+enum { CK_OPEN = 1 << 30 };
+
 typedef struct {
   ck_pool *pool;
   ck_workspace space;
@@ -26,15 +29,15 @@ struct ck_pool {
   pthread_mutex_t turn;    // held by the caller during a run
   pthread_mutex_t sleep;   // guards the two conditions
   pthread_cond_t started, finished;
-  // The run in progress; written by the caller before `generation` rises.
+  // The run in progress; written by the caller before it opens `gate`.
   ck_task *task;
   void *context;
   size_t count;
-  bool stop;
   ck_buffer shared;        // guarded by `turn`
   _Atomic size_t next;
   _Atomic uint64_t generation;
-  _Atomic int busy;        // threads of the pool that have not finished this run
+  _Atomic int gate;        // `CK_OPEN`, and the number of the pool's threads that work on the run
+  _Atomic bool stop;
 };
 
 float *ck_buffer_reserve(ck_buffer *buffer, size_t count) {
@@ -73,6 +76,15 @@ static void ck_work(ck_pool *pool, ck_workspace *space) {
   }
 }
 
+/// False if the caller has finished its part of the run. The caller waits only for threads that have
+/// joined, because on a busy machine the others may not get a core for a long time.
+static bool ck_join(ck_pool *pool) {
+  int gate = atomic_load(&pool->gate);
+  while (gate & CK_OPEN)
+    if (atomic_compare_exchange_weak(&pool->gate, &gate, gate + 1)) return true;
+  return false;
+}
+
 static void *ck_member_main(void *argument) {
   ck_member *member = argument;
   ck_pool *pool = member->pool;
@@ -85,10 +97,11 @@ static void *ck_member_main(void *argument) {
         pthread_cond_wait(&pool->started, &pool->sleep);
       pthread_mutex_unlock(&pool->sleep);
     }
-    seen++;
-    if (pool->stop) return NULL;
+    seen = atomic_load(&pool->generation);
+    if (atomic_load(&pool->stop)) return NULL;
+    if (!ck_join(pool)) continue;
     ck_work(pool, &member->space);
-    if (atomic_fetch_sub(&pool->busy, 1) == 1) {
+    if (atomic_fetch_sub(&pool->gate, 1) == 1) {
       pthread_mutex_lock(&pool->sleep);
       pthread_cond_signal(&pool->finished);
       pthread_mutex_unlock(&pool->sleep);
@@ -96,10 +109,8 @@ static void *ck_member_main(void *argument) {
   }
 }
 
-/// Starts a run on the pool's own threads; `count`, `task`, `context` and `stop` are already set.
+/// Wakes the pool's own threads.
 static void ck_pool_release(ck_pool *pool) {
-  atomic_store(&pool->next, 0);
-  atomic_store(&pool->busy, pool->threads - 1);
   pthread_mutex_lock(&pool->sleep);
   atomic_fetch_add(&pool->generation, 1);
   pthread_cond_broadcast(&pool->started);
@@ -115,12 +126,15 @@ static void ck_run(ck_pool *pool, size_t count, ck_task *task, void *context) {
     pool->task = task;
     pool->context = context;
     pool->count = count;
+    atomic_store(&pool->next, 0);
+    atomic_store(&pool->gate, CK_OPEN);
     ck_pool_release(pool);
     ck_work(pool, space);
-    for (int i = 0; i < CK_SPINS && atomic_load(&pool->busy) != 0; i++) ck_relax();
-    if (atomic_load(&pool->busy) != 0) {
+    atomic_fetch_and(&pool->gate, ~CK_OPEN);
+    for (int i = 0; i < CK_SPINS && atomic_load(&pool->gate) != 0; i++) ck_relax();
+    if (atomic_load(&pool->gate) != 0) {
       pthread_mutex_lock(&pool->sleep);
-      while (atomic_load(&pool->busy) != 0) pthread_cond_wait(&pool->finished, &pool->sleep);
+      while (atomic_load(&pool->gate) != 0) pthread_cond_wait(&pool->finished, &pool->sleep);
       pthread_mutex_unlock(&pool->sleep);
     }
   }
@@ -146,7 +160,7 @@ void ck_pool_unlock(ck_pool *pool) { pthread_mutex_unlock(&pool->turn); }
 
 static void ck_pool_free(ck_pool *pool, int started) {
   if (started > 1) {
-    pool->stop = true;
+    atomic_store(&pool->stop, true);
     ck_pool_release(pool);
     for (int i = 1; i < started; i++) pthread_join(pool->members[i].thread, NULL);
   }
