@@ -119,6 +119,8 @@ struct AdapterCommandTests {
     try await comd("run", "--config", cluster.config, "--dir", run, "--workers", "1")
     try await comd(
       "export", "--dir", run, "--model", cluster.folder + "/student", "--peft", "--out", adapter)
+    let card = try String(contentsOfFile: adapter + "/README.md", encoding: .utf8)
+    #expect(card.contains("## Training data") && card.contains("PeftModel.from_pretrained"))
     try await comd("model", "convert", adapter, "--out", home.path("merged"))
     #expect(try relativeDifference(weights(home.path("merged")), weights(run + "/student")) < 1e-4)
     // Workers must see the same weights in the adapter as in the merged model.

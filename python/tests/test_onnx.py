@@ -255,9 +255,10 @@ comd.load("runs/first/student")
 
         Image.open(self.files[0]).convert("RGB").save("photo.jpg", quality=100)
         commands = launcher.code_blocks("docs/predict.md", "sh").splitlines()
-        [command] = [line for line in commands if line.startswith("comd export")]
+        [command] = [line for line in commands if line.endswith(".onnx")]
         launcher.call("bash", "-c", command.replace("runs/classifier", "runs/first"))
         code = launcher.code_blocks("docs/predict.md", "python")
+        code = code[: code.index("from datasets import")]
         lines = launcher.call(sys.executable, "-c", code).stdout.splitlines()
         self.assertEqual(lines, [lines[0]] * 2)
 

@@ -1,3 +1,4 @@
+import ComdBlobStore
 package import ComdCoordinatorRuntime
 import ComdMessages
 import ComdOpenEndedRules
@@ -49,7 +50,10 @@ package struct OpenEndedRecipe: Recipe {
   package func finish(_ report: RunReport, _ inputs: RunInputs, isRerun: Bool) throws
     -> [String: [UInt8]]
   {
-    try inputs.store.pixelMapping().modelCardFiles
+    // The user may have edited the card.
+    let path = inputs.preparation.folder.student + "/" + ModelCard.fileName
+    if isRerun, fileSize(path) != nil { return [:] }
+    return [ModelCard.fileName: Array(try OpenEndedCard(report, inputs).text.utf8)]
   }
 }
 
@@ -81,7 +85,9 @@ struct OpenEndedSteps {
   /// Fine-tunes a student on the teacher's answers, and evaluates the result.
   func fineTune(_ student: Digest, on pools: Pools, iteration: Int) async throws -> Digest {
     let trained = try await trainer.fineTune(student, iteration: iteration) { skips in
-      try teacher.trainingAnswers(to: pools, noting: &skips)
+      let answers = try teacher.trainingAnswers(to: pools, noting: &skips)
+      try TrainingAnswers.record(answers, iteration: iteration, in: run.store)
+      return answers
     }
     try await evaluator.evaluate(trained, after: iteration)
     return trained

@@ -86,6 +86,10 @@ struct Convert: ParsableCommand {
     case .peft:
       let base = try ModelSource(base ?? "", terminal)
       try base.saveAdapter(of: model, to: out, precision: precision.precision, terminal)
+      // The card's evaluation does not hold for another resolution.
+      if imageSide == nil {
+        try ExportedCard(model, ofStudentAt: source)?.save(in: out, isAdapter: true, terminal)
+      }
     case .gguf:
       if let mapping = model.imageProcessor?.pixelMapping, mapping != .standard {
         terminal.warning(

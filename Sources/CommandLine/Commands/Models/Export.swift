@@ -11,7 +11,7 @@ import Foundation
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Export a classifier to ONNX, or a run's latest checkpoint as a model or an adapter.",
+    abstract: "Export a classifier to ONNX, or a run's answers, latest checkpoint or adapter.",
     discussion: """
       A classifier is written as one ONNX file, which takes decoded pixels of any size, and \
       resizes and normalizes them. In Python, `comd.load` runs it without this program. See \
@@ -24,11 +24,16 @@ struct Export: ParsableCommand {
       With --peft, the student of a LoRA run is written as a PEFT adapter for --model. For a \
       finished run with a prompt, that requires the setting `finetune.save_bf16: false`.
 
+      With --answers, the run's training answers are written as JSON Lines, with copies of their \
+      images. TRL, LLaMA-Factory and `comd run --instructions` read them. The validation set is \
+      left out.
+
       Example:
         comd export runs/first/student --out student.onnx
         comd export --dir runs/first --model models/student --iteration 2 \\
           --out student-so-far
         comd export --dir runs/first --model models/student --peft --out adapter
+        comd export --dir runs/first --answers --out dataset
       """)
 
   @Argument(help: "A classifier's folder.", completion: .directory)
@@ -43,6 +48,8 @@ struct Export: ParsableCommand {
   var precision = StoredAs.f32
   @Flag(help: "Write a PEFT adapter instead of merged weights.")
   var peft = false
+  @Flag(help: "With --dir: write the run's training answers as a dataset, instead of a model.")
+  var answers = false
   @Flag(
     help: """
       Leave the resizing out of the ONNX file, for GPU providers that cannot resize with \
@@ -61,6 +68,7 @@ struct Export: ParsableCommand {
   }
 
   func validate() throws {
+    if answers { return try validateAnswers() }
     guard (student == nil) != (dir == nil) else {
       throw ValidationError("Pass either a classifier's folder, or --dir.")
     }
@@ -78,6 +86,19 @@ struct Export: ParsableCommand {
     try validating { try requireNew("--out", file: out) }
   }
 
+  private func validateAnswers() throws {
+    guard let dir, student == nil else {
+      throw ValidationError("--answers needs the run's folder as --dir.")
+    }
+    guard model == nil, iteration == nil, !peft, precision == .f32, !noResize else {
+      throw ValidationError("--answers takes only --dir, --out and --json.")
+    }
+    if [".jsonl", ".json", ".onnx"].contains(where: out.hasSuffix) {
+      throw ValidationError("--answers writes a folder, because of the images: name one as --out.")
+    }
+    try RunFolderOption.validate(dir)
+  }
+
   private var isONNX: Bool { student != nil || out.hasSuffix(".onnx") }
 
   private var base: String {
@@ -90,12 +111,21 @@ struct Export: ParsableCommand {
   }
 
   func run() throws {
+    if answers, let dir {
+      let written = try AnswerExport(ofRun: dir, to: out, terminal).save()
+      return try facts.show(
+        written, or: "\(written.file): \(written.answers) answers about \(written.images) images")
+    }
     guard let dir, !isONNX else {
       let metadata = try exportONNX(
         of: student ?? "\(dir ?? "")/student", to: out, resizes: !noResize, terminal)
       let lines = metadata.sorted(by: <).map { "  \($0): \($1)" }
       return try facts.show(metadata, or: ([out] + lines).joined(separator: "\n"))
     }
+    try exportCheckpoint(of: dir)
+  }
+
+  private func exportCheckpoint(of dir: String) throws {
     let view = try RunStore(reading: dir)
     if try view.kernelSet().map(WorkerEngine.init) == .torch {
       throw ComdError.failed(
@@ -157,8 +187,15 @@ struct Export: ParsableCommand {
     let images = try view.images(trainedOnThrough: plan.training.iteration)
       .union(model.map(TrainedImages.read) ?? [])
     if let warning = try TrainedImages.attach(images, toModelAt: out) { terminal.warning(warning) }
+    let progress = "\(plan.training), step \(step) of \(plan.stepsTotal)"
+    let saved = try? RunReport(runFolder: dir).student?.iteration
+    let isSaved = training.export != nil && saved == plan.training.iteration
+    let card =
+      (isSaved ? ExportedCard(student, ofStudentAt: dir + "/student") : nil)
+      ?? ExportedCard(student, base: model, progress: progress)
+    try card.save(in: out, isAdapter: peft, terminal)
     let written = Written(
       folder: out, iteration: plan.training.iteration, step: step, stepsTotal: plan.stepsTotal)
-    try facts.show(written, or: "\(out): \(plan.training), step \(step) of \(plan.stepsTotal)")
+    try facts.show(written, or: "\(out): \(progress)")
   }
 }

@@ -54,18 +54,7 @@ struct InstructionTeacher {
     -> [AnsweredInstruction]
   {
     let instructions = method.trainsOnAllInstructions ? pools.cache[...] : pools.tuning
-    let listed = try run.store.listedAnswers()
-    let replies = try run.store.results(of: .teacherAnswers)
-    let taught = instructions.compactMap { instruction -> AnsweredInstruction? in
-      if let answer = listed[instruction.id] {
-        return AnsweredInstruction(instruction, answer: answer)
-      }
-      return replies[instruction.id.jobIndex].map { reply in
-        AnsweredInstruction(
-          instruction, answer: withoutReasoning(reply.text) ?? "",
-          isTruncated: reply.stop.isTruncated, logprobs: reply.logprobs)
-      }
-    }
+    let taught = try run.store.teacherAnswers(to: instructions)
     let given = instructions.compactMap { instruction in
       reference(of: instruction).map { AnsweredInstruction(instruction, answer: $0) }
     }

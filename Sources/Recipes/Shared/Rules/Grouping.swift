@@ -21,7 +21,8 @@ public struct AnsweredInstruction: Hashable, Sendable {
   /// The answer is empty or white space only.
   public var isBlank: Bool { answer.allSatisfy(\.isWhitespace) }
 
-  var turn: Turn<Digest> {
+  /// What a student is trained on.
+  public var turn: Turn<Digest> {
     var text = trimmedAnswer(answer)
     // The last word may be incomplete. Some scripts have no spaces between words.
     if isTruncated, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {

@@ -106,6 +106,20 @@ package struct AnsweredImages: Sendable {
     return answers
   }
 
+  /// The labels and the teacher's answers that the run's students were trained on.
+  ///
+  /// - Returns: nil unless the run has a task, and has saved its student.
+  package static func trainingAnswers(in store: RunStore) throws -> [AnsweredInstruction]? {
+    guard let source: Source = try store.value(Source.fact) else { return nil }
+    let stored = try TaskAnswerReader(
+      to: source.task, plan: store.requiredTaskPlan(), in: store,
+      validationIndex: source.validationIndex, savedIteration: source.saved)
+    let labeled = try store.trainingImages().compactMap(TaskExample.init(labeled:))
+    let learned = try Set(store.students().flatMap(store.images(learnedBy:)))
+    return try (stored.teacherExamples() + labeled)
+      .filter { learned.contains($0.image.digest) }.map(source.task.answeredInstruction)
+  }
+
   /// What `read` needs of a run's settings, for the commands that open the run without them.
   fileprivate struct Source: Codable {
     static let fact = "answers"

@@ -42,10 +42,12 @@ struct VLMKind: StudentKind {
   func describeStudent(of iteration: Int) throws -> StudentDescription {
     let replies = try task.store.results(
       of: .evaluation(.student, set: task.inputs.validationIndex, iteration: 0))
-    let usage = task.settings.device.usesTorch ? adapterUsage : task.options.transformersUsage
+    let usage =
+      task.settings.device.usesTorch
+      ? ModelCard.loading(.torchAdapter) : task.options.transformersUsage
     return StudentDescription(
       origin: "Fine-tuned from \(Markdown.code(task.settings.models.student.publicName))",
-      pipelineTag: "image-text-to-text", usage: usage,
+      pipelineTag: ModelCard.pipelineTag(seesImages: true), usage: usage,
       baseline: task.validation.answers(in: replies, isZeroShot: true))
   }
 

@@ -34,6 +34,8 @@ extension Fact {
   static let pairs = "pretraining_pairs"
   /// The images that a student without a training run was fitted on.
   package static func fittedImages(iteration: Int) -> String { "fitted_images_\(iteration)" }
+  /// The numbers of the instructions whose answers have passed the filters for a fine-tuning run.
+  package static func acceptedAnswers(iteration: Int) -> String { "accepted_answers_\(iteration)" }
   /// The number of truncated teacher answers in the student's training data.
   static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
   package static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }

@@ -118,7 +118,7 @@ extension RunSettings {
 
 extension RunStore {
   /// The images that a student was trained or fitted on in its own iteration.
-  func images(learnedBy student: IterationStudent) throws -> Set<Digest> {
+  package func images(learnedBy student: IterationStudent) throws -> Set<Digest> {
     let plans = try trainings().map(\.plan)
     guard let plan = plans.first(where: { $0.training.iteration == student.iteration }) else {
       let images: [Digest]? = try largeValue(Fact.fittedImages(iteration: student.iteration))

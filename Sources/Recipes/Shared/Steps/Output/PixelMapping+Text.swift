@@ -15,12 +15,6 @@ extension PixelMapping {
     return sentences
   }
 
-  /// The model card of a student without a task, by its name; none for the standard mapping.
-  package var modelCardFiles: [String: [UInt8]] {
-    if self == .standard { return [:] }
-    return ["README.md": Array("# A student of comd\n\(modelCardSection)".utf8)]
-  }
-
   /// The part of a model card that lets other programs do the same as `RawImage.image`.
   package var modelCardSection: String {
     if self == .standard { return "" }

@@ -41,7 +41,8 @@ package struct StudentFolders {
       let published = try store.publishedManifest(
         of: student.model, from: inputs.settings.models.student)
       // An external trainer may copy the files of the student that it starts from.
-      let kept = published.files.filter { $0.path != TrainedImages.inlineFileName }
+      let inherited = [TrainedImages.inlineFileName, ModelCard.fileName]
+      let kept = published.files.filter { !inherited.contains($0.path) }
       let manifest = try store.adding(ownFiles, to: ModelManifest(files: kept))
       let place = folder.student(iteration: student.iteration)
       guard student == best else {

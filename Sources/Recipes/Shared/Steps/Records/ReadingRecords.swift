@@ -22,6 +22,15 @@ extension RunStore {
     try read { try $0.instructions(with: "tuning", iteration) }
   }
 
+  /// The iterations that have instructions, in order.
+  package func iterationsWithInstructions() throws(StoreError) -> [Int] {
+    try read { db in
+      try db.rows("SELECT DISTINCT tuning FROM instructions ORDER BY tuning") {
+        try $0.integer(0, in: .iterations)
+      }
+    }
+  }
+
   /// The teacher's answers that have come in lists.
   public func listedAnswers() throws(StoreError) -> [InstructionID: String] {
     try read { db in
