@@ -1,3 +1,4 @@
+import ClusterFixtures
 import ComdMessages
 import ComdOpenEndedRules
 import ComdSharedRules

@@ -1,8 +1,10 @@
 import Comd
+import ComdBlobStore
 import ComdData
 import ComdMessages
 import ComdSharedRules
 import ComdStore
+import ComdTaskRules
 import Foundation
 import TestSupport
 import Testing
@@ -82,11 +84,13 @@ struct AnswerExportTests {
   func conversations() throws {
     var random = SeededRandom(seed: 1)
     let words = ["a", "\"b\"", "é", "c\nd", "x <image> y", "x <video>\u{301}", "x <audio> y", "\\"]
-    func text() -> String { (0...random.below(3)).map { _ in random.pick(words) }.joined() }
+    func text() -> String {
+      (0...random.below(3)).map { _ in words[random.below(words.count)] }.joined()
+    }
     func question() -> Message<Digest> {
       .user(
-        text(), images: (0..<random.below(3)).map { _ in random.digest() },
-        placement: random.pick([.beforeQuestion, .afterQuestion]))
+        text(), images: (0..<random.below(3)).map { _ in digest(UInt64(random.below(1_000))) },
+        placement: random.below(2) == 0 ? .beforeQuestion : .afterQuestion)
     }
     let answers = (0..<100).map { number in
       var messages: [Message<Digest>] = random.below(2) == 0 ? [.system(text())] : []

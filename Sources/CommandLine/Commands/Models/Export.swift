@@ -96,7 +96,9 @@ struct Export: ParsableCommand {
     if [".jsonl", ".json", ".onnx"].contains(where: out.hasSuffix) {
       throw ValidationError("--answers writes a folder, because of the images: name one as --out.")
     }
-    try RunFolderOption.validate(dir)
+    guard fileSize(dir + "/run.sqlite") != nil else {
+      throw ValidationError("--dir: '\(dir)' is not a run's folder, such as runs/first.")
+    }
   }
 
   private var isONNX: Bool { student != nil || out.hasSuffix(".onnx") }
