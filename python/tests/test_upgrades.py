@@ -134,6 +134,21 @@ class Release:
                 self.comd("export", "--dir", name, *arguments)
                 self.assertTrue((self.folder / written).exists())
                 self.assertEqual(snapshot(self.folder / name), before)
+        self.assertIn("# A checkpoint", (self.folder / "so-far/README.md").read_text())
+
+    def test_answers_are_exported(self):
+        for name in [*FINISHED, "open-training"]:
+            with self.subTest(name):
+                before = snapshot(self.folder / name)
+                self.comd("export", "--dir", name, "--answers", "--out", f"{name}-answers")
+                written = lines(self.folder / f"{name}-answers/train.jsonl")
+                answered = {line["sharegpt"][-1]["value"] for line in written}
+                self.assertLessEqual(set(fixtures.BRIGHTNESS), answered)
+                self.assertEqual(snapshot(self.folder / name), before)
+        _, log = self.comd(
+            "export", "--dir", "task-answering", "--answers", "--out", "no", fails=True
+        )
+        self.assertIn("resume it first", log)
 
     def test_a_killed_run_ends_without_paying_again(self):
         for name in KILLED:

@@ -84,9 +84,7 @@ package struct AnswerExport {
   private func answers(in store: RunStore) throws
     -> (accepted: [AnsweredInstruction], unfiltered: [AnsweredInstruction])
   {
-    if let answers = try AnsweredImages.trainingAnswers(in: store), !answers.isEmpty {
-      return (answers, [])
-    }
+    if let answers = try AnsweredImages.trainingAnswers(in: store) { return answers }
     let answers = try TrainingAnswers(in: store)
     if !answers.all.isEmpty { return (answers.accepted, answers.unfiltered) }
     if try store.phase() == .finished {

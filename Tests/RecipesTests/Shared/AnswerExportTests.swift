@@ -41,7 +41,7 @@ struct AnswerExportTests {
     let early = try export(run, to: "early")
     #expect(early.answers == 14 && early.unfiltered == 14)
 
-    try await run.finish()
+    try await run.finish(killedAfter: 1)
     let summary = try export(run, to: "all")
     #expect(summary.answers == 12 && summary.unfiltered == 0)
     let store = try run.store()

@@ -115,8 +115,8 @@ struct Export: ParsableCommand {
   func run() throws {
     if answers, let dir {
       let written = try AnswerExport(ofRun: dir, to: out, terminal).save()
-      return try facts.show(
-        written, or: "\(written.file): \(written.answers) answers about \(written.images) images")
+      let about = written.images > 0 ? " about \(written.images) images" : ""
+      return try facts.show(written, or: "\(written.file): \(written.answers) answers\(about)")
     }
     guard let dir, !isONNX else {
       let metadata = try exportONNX(

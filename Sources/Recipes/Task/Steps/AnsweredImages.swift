@@ -109,15 +109,19 @@ package struct AnsweredImages: Sendable {
   /// The labels and the teacher's answers that the run's students were trained on.
   ///
   /// - Returns: nil unless the run has a task, and has saved its student.
-  package static func trainingAnswers(in store: RunStore) throws -> [AnsweredInstruction]? {
+  package static func trainingAnswers(in store: RunStore) throws -> (
+    accepted: [AnsweredInstruction], unfiltered: [AnsweredInstruction]
+  )? {
     guard let source: Source = try store.value(Source.fact) else { return nil }
     let stored = try TaskAnswerReader(
       to: source.task, plan: store.requiredTaskPlan(), in: store,
       validationIndex: source.validationIndex, savedIteration: source.saved)
     let labeled = try store.trainingImages().compactMap(TaskExample.init(labeled:))
     let learned = try Set(store.students().flatMap(store.images(learnedBy:)))
-    return try (stored.teacherExamples() + labeled)
-      .filter { learned.contains($0.image.digest) }.map(source.task.answeredInstruction)
+    let all = try (stored.teacherExamples() + labeled).map(source.task.answeredInstruction)
+    // comd 3.0 has not stored the images that a classifier was fitted on.
+    if learned.isEmpty { return ([], all) }
+    return (all.filter { learned.isSuperset(of: $0.instruction.images) }, [])
   }
 
   /// What `read` needs of a run's settings, for the commands that open the run without them.
