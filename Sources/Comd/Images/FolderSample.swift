@@ -89,7 +89,8 @@ extension FolderSample {
   }
 
   /// A random sample of the images that a file of instructions names. The folder may have many
-  /// others, such as depth maps, and the file may name images elsewhere.
+  /// others, such as depth maps, and the file may name images elsewhere. If it names none, its
+  /// questions are asked about those of the folder.
   init(namedIn file: String, folder: String, _ reading: ReadingSettings) {
     var lowest: [(rank: Digest, name: String)] = []
     for result in InstructionFile(file, encoding: reading.encoding).prefix(Self.recordsMax) {
@@ -102,6 +103,10 @@ extension FolderSample {
         if lowest.count > Self.size { lowest.removeLast() }
       }
     }
-    self.init(folder: folder, names: lowest.map(\.name), roots: reading.imageRoots)
+    if lowest.isEmpty {
+      self.init(of: folder)
+    } else {
+      self.init(folder: folder, names: lowest.map(\.name), roots: reading.imageRoots)
+    }
   }
 }

@@ -184,7 +184,8 @@ extension InstructionCount {
       if turns == .context {
         // It matters only that there are earlier turns, and copying them would take quadratic time.
         messages =
-          position > firstAnswered ? [.assistant("")] + messages : question.withContext(digests)
+          position > firstAnswered || question.asFollowUp(digests) != nil
+          ? [.assistant("")] + messages : question.withContext(digests)
       }
       let lineage = Lineage.imported(record: record.name, turn: 0)
       return InstructionDraft(messages: messages, type: record.type, lineage: lineage).instruction
@@ -220,7 +221,7 @@ extension RunSettings {
     }
   }
 
-  /// Refuses a file of instructions that is unreadable or not JSON.
+  /// Refuses a file of instructions that is unreadable or in an unknown format.
   private func requireInstructionFormat() throws {
     guard task == nil, instructionsToGenerate == nil else { return }
     var file = InstructionFile(data.instructions)

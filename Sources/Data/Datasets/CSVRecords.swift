@@ -17,7 +17,8 @@ struct CSVRecords: Sequence, IteratorProtocol {
   private var bytes: BufferedFile
   private var places: [Int?]?
   private var separator: UInt8?
-  private var width = 0
+  /// The names of all columns, in lower case.
+  private var header: [String] = []
   private var number = 0
   private var ended = false
   /// The current row's fields, concatenated, and the end of each.
@@ -53,8 +54,8 @@ struct CSVRecords: Sequence, IteratorProtocol {
         if number == 1 { throw DataProblem(file: bytes.file, .noRecords) }
         return nil
       }
-      guard ends.count == width else {
-        throw problem(line, .columns(ends.count, expected: width))
+      guard ends.count == header.count else {
+        throw problem(line, .columns(ends.count, expected: header.count))
       }
       var fields: [String] = []
       for place in places {
@@ -70,6 +71,19 @@ struct CSVRecords: Sequence, IteratorProtocol {
 
   /// All fields of the row that `next` has returned last, whether they were requested or not.
   var allFields: [String] { ends.indices.map { String(decoding: field($0), as: UTF8.self) } }
+
+  /// The same, each with the name of its column.
+  ///
+  /// - Parameter line: where the row begins.
+  func namedFields(line: Int) -> Result<[(name: String, text: String)], DataProblem> {
+    Result { () throws(DataProblem) in
+      var fields: [(name: String, text: String)] = []
+      for (place, name) in header.enumerated() {
+        fields.append((name, try text(place, line: line)))
+      }
+      return fields
+    }
+  }
 
   private func problem(_ line: Int, _ kind: DataProblem.Kind) -> DataProblem {
     DataProblem(file: bytes.file, record: places == nil ? nil : number, line: line, kind)
@@ -115,7 +129,9 @@ struct CSVRecords: Sequence, IteratorProtocol {
       let found = wanted.map { $0.lazy.compactMap(names.firstIndex(of:)).first }
       if !found.contains(nil) {
         if let lineOfData { throw problem(lineOfData, .rowAboveHeader) }
-        width = names.count
+        header = names
+        // A table of one column has no separator, and its fields may contain any.
+        separator = separator ?? UInt8(ascii: "\n")
         places = found + optional.map { names.firstIndex(of: $0) }
         return
       }

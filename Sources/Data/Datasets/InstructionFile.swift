@@ -12,6 +12,7 @@ public struct InstructionRecord: Hashable, Sendable {
     fileprivate var contextCount: Int
     fileprivate var message: Message<Int>
     fileprivate var single: [Message<Int>]
+    fileprivate var continuation: Message<Int>?
     /// The answer in the file; nil if there is none.
     public var reference: String?
 
@@ -19,7 +20,15 @@ public struct InstructionRecord: Hashable, Sendable {
     ///
     /// - Parameter images: what stands for each of the record's `images`.
     public func withContext<Image>(_ images: [Image]) -> [Message<Image>] {
-      (conversation.prefix(contextCount) + [message]).map { $0.mapImages { images[$0] } }
+      (conversation.prefix(contextCount) + [message]).map { $0.showing(images) }
+    }
+
+    /// The message, if it continues a conversation whose last answer the teacher has to give: the
+    /// record has no answer to the question before it, and none after that.
+    ///
+    /// - Parameter images: what stands for each of the record's `images`.
+    public func asFollowUp<Image>(_ images: [Image]) -> Message<Image>? {
+      continuation?.showing(images)
     }
 
     /// The system prompt and the message, as a single-turn instruction (eq. 4). A message without
@@ -27,7 +36,7 @@ public struct InstructionRecord: Hashable, Sendable {
     ///
     /// - Parameter images: what stands for each of the record's `images`.
     public func alone<Image>(_ images: [Image]) -> [Message<Image>] {
-      single.map { $0.mapImages { images[$0] } }
+      single.map { $0.showing(images) }
     }
   }
 
@@ -44,12 +53,22 @@ public struct InstructionRecord: Hashable, Sendable {
   public var questions: [Question]
   /// Whether an assistant message precedes the first question. Chat templates have no place for it.
   public var hasGreeting = false
+  /// Whether the record has `*` in place of an image. Its `images` are then empty.
+  public var isForEveryImage = false
+}
+
+extension Message<Int> {
+  /// Without images, as in a record for every image, only the texts remain.
+  fileprivate func showing<Other>(_ images: [Other]) -> Message<Other> {
+    images.isEmpty
+      ? Message<Other>(role: role, parts: texts.map { .text($0) }) : mapImages { images[$0] }
+  }
 }
 
 /// Reads instructions from a JSON array or JSON Lines, in LLaVA's format: `{"id", "image",
 /// "conversations": [{"from": "human", "value": "<image>\n…"}, {"from": "gpt", …}]}`, or with
 /// `messages` of `{"role", "content"}`, TRL's `prompt` and `completion`, or one `question` (`text`,
-/// `instruction`) in the record.
+/// `instruction`) in the record. `QuestionRows` reads CSV and text files.
 ///
 /// Each user message is an instruction, unless its answer is given as context. The task type is the
 /// record's `type`, `task` or `category`, else the prefix of its id, else conversation.
@@ -61,22 +80,49 @@ public struct InstructionFile: Sequence, IteratorProtocol {
   private static let expectedRecord =
     "the question in a field named `question`, `messages` or `conversations`, as in \(expected)"
 
-  private var records: JSONRecords
+  private static let expectedFile =
+    expected + ", a .csv file with a column named `question`, or a .txt file with one on each line"
+
+  private enum Source {
+    case json(JSONRecords)
+    case rows(QuestionRows)
+  }
+
+  private var source: Source
+
+  /// False for a CSV or a text file.
+  public var isJSON: Bool { if case .json = source { true } else { false } }
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
   public init(_ file: String, encoding: TextEncoding = .utf8) {
-    records = JSONRecords(BufferedFile(file, encoding: encoding), expected: Self.expected)
+    var bytes = BufferedFile(file, encoding: encoding)
+    if !bytes.isJSON(),
+      let rows = QuestionRows(bytes, encoding: encoding, expected: Self.expectedFile)
+    {
+      source = .rows(rows)
+    } else {
+      source = .json(JSONRecords(bytes, expected: Self.expectedFile))
+    }
   }
 
   public mutating func next() -> Result<InstructionRecord, DataProblem>? {
-    records.next()?.read(instructions)
+    let row: Result<Numbered<QuestionRows.Row>, DataProblem>?
+    switch source {
+    case .json(var records):
+      row = records.next()?.map { $0.replacingValue(by: QuestionRows.Row(record: $0.value)) }
+      source = .json(records)
+    case .rows(var rows):
+      row = rows.next()
+      source = .rows(rows)
+    }
+    return row?.read(instructions)
   }
 
   private func instructions(
-    _ numbered: Numbered<JSONValue>
+    _ numbered: Numbered<QuestionRows.Row>
   ) throws(DataProblem.Kind) -> InstructionRecord {
-    let record = numbered.value
-    let messageList = try MessageList(record)
+    let record = numbered.value.record
+    let messageList = try MessageList(record, followUps: numbered.value.followUps)
     let questions = try questions(of: messageList)
     guard !questions.isEmpty else {
       throw messageList.entries.isEmpty
@@ -85,11 +131,14 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     let name = (record["id"] ?? record["question_id"])?.name
     let type = ["type", "task", "category"].lazy.compactMap { record[$0]?.text }.first
     for text in [name, type] { try RecordLimit.textBytes.check(text?.utf8.count ?? 0) }
+    let isForEveryImage = messageList.images == ["*"]
     return InstructionRecord(
       number: numbered.number, line: numbered.line, name: name ?? String(numbered.number),
-      images: messageList.images, type: instructionType(named: type, name: name),
+      images: isForEveryImage ? [] : messageList.images,
+      type: instructionType(named: type, name: name),
       questions: questions,
-      hasGreeting: messageList.entries.first?.message.role == .assistant)
+      hasGreeting: messageList.entries.first?.message.role == .assistant,
+      isForEveryImage: isForEveryImage)
   }
 
   private func questions(
@@ -110,6 +159,10 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     var earlier: [Int] = []
     var unseen: [Int] = []
     var pending: [Int] = []
+    let lastAnswer = list.entries.lastIndex {
+      $0.message.role == .assistant && !$0.message.text.isEmpty
+    }
+    var awaitsTeacher = false
     for (index, entry) in list.entries.enumerated() where entry.message.role == .user {
       var message = messages[index]
       var alone = message
@@ -134,6 +187,7 @@ public struct InstructionFile: Sequence, IteratorProtocol {
       }
       alone.parts =
         ((message.images.isEmpty ? earlier : []) + pending).map { .image($0) } + alone.parts
+      let continuation = Message(role: .user, parts: pending.map { .image($0) } + message.parts)
       earlier += pending + message.images
       message.parts = shown.map { .image($0) } + message.parts
       pending = []
@@ -141,8 +195,9 @@ public struct InstructionFile: Sequence, IteratorProtocol {
         questions.append(
           .init(
             contextCount: context.count, message: message, single: system + [alone],
-            reference: reference)
+            continuation: awaitsTeacher ? continuation : nil, reference: reference)
         )
+        awaitsTeacher = index > lastAnswer ?? -1
       }
       // A question without an answer cannot be context, but later ones may be about its images.
       if let reference { context += [message, .assistant(reference)] }

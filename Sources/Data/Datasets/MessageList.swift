@@ -39,9 +39,10 @@ struct MessageList {
     "question", "text", "instruction", "prompt", "query", "problem",
   ]
 
+  /// - Parameter followUps: further user messages, after those of the record.
   /// - Throws: a problem if the record is invalid or beyond a limit, or has a placeholder that
   ///   cannot be filled.
-  init(_ record: JSONValue) throws(DataProblem.Kind) {
+  init(_ record: JSONValue, followUps: [String] = []) throws(DataProblem.Kind) {
     listed = try ListedImages(record)
     for name in ["video", "videos"] where record.has(name) {
       throw .unexpected(name, "an image instead")
@@ -63,6 +64,7 @@ struct MessageList {
     if entries.isEmpty { try addFlat(record) }
     // The caller says that the question is missing, which is the cause of any other problem.
     if entries.isEmpty { return }
+    for text in followUps { entries.append(Entry(message: .user(try budget.spend(text)))) }
     try RecordLimit.messages.check(entries.count)
     if systemTexts.isEmpty, let prompt = record["system"] ?? record["system_prompt"] {
       for part in prompt.list ?? [prompt] {

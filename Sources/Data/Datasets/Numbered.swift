@@ -5,6 +5,10 @@ struct Numbered<Value> {
   var number: Int
   var line: Int
   var value: Value
+
+  func replacingValue<Other>(by other: Other) -> Numbered<Other> {
+    Numbered<Other>(file: file, number: number, line: line, value: other)
+  }
 }
 
 extension Result where Failure == DataProblem {

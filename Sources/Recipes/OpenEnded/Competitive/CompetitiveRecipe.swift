@@ -24,7 +24,7 @@ func competitiveDistillation(
 
     // Section 3.3.1: the teacher answers D_T. The student is fine-tuned on the answers to D_C
     // (paper: D_T), with the loss on the answer tokens only (eq. 1 to 3).
-    try await steps.teacher.answer(pools, iteration: iteration)
+    pools = try await steps.teacher.answer(pools, iteration: iteration)
     student = try await steps.fineTune(student, on: pools, iteration: iteration)
     if try steps.hasPlateaued(after: iteration) { return .noGain(inIteration: iteration) }
 

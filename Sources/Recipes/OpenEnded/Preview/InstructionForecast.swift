@@ -16,6 +16,9 @@ struct InstructionForecast {
   let firstInstructions: Int
   /// The requests that complete the first pool, if the teacher writes their answers too.
   private let firstPoolLists: [AugmentorRequest]
+  /// Otherwise, the examples that name no image are asked about further images.
+  private let dealt: [Instruction]
+  private let examples: UserExamples
 
   private static let tokensOfShortTurn = 25
 
@@ -34,6 +37,11 @@ struct InstructionForecast {
     var pools = Pools()
     pools.refresh(withNumbered: first)
     firstPoolLists = plan.firstPoolLists(settings.method, pools)
+    examples = plan.userExamples
+    dealt = settings.method.dealtInstructions(
+      examples, to: pools, fresh: plan.freshImages,
+      limit: firstPoolLists.isEmpty ? plan.firstPoolRequests : 0
+    ).map(\.instruction)
   }
 
   /// The instructions that are new in an iteration, and the requests that they take.
@@ -65,8 +73,10 @@ struct InstructionForecast {
   private func asked(_ instructions: [Instruction]) -> Addition {
     let groups = method.answerGroups(of: instructions.lazy.filter(settings.asksTeacher))
     let lists = groups.filter { $0.count > 1 }
+    let followUps = examples.followUpCount(of: instructions)
     return Addition(
-      instructions: instructions.count, answering: groups.count, lists: lists.count,
+      instructions: instructions.count + followUps, answering: groups.count + followUps,
+      lists: lists.count,
       listed: lists.joined().count)
   }
 
@@ -76,8 +86,15 @@ struct InstructionForecast {
     if lists.isEmpty {
       var single = method
       if method.writesAnswers { single = method.withoutAnswerLists }
-      let most = single.newInstructionsMax(pool: first.count, images: images)
-      return written(min(most, single.newInstructions(forRequests: plan.firstPoolRequests)), single)
+      let turns = dealt.count + examples.followUpCount(of: dealt)
+      let hasSources = !first.allSatisfy(examples.isForEveryImage)
+      let most =
+        hasSources ? single.newInstructionsMax(pool: first.count + dealt.count, images: images) : 0
+      let affordable = single.newInstructions(forRequests: plan.firstPoolRequests - turns)
+      var addition = written(min(most, affordable), single)
+      addition.instructions += turns
+      addition.answering += turns
+      return addition
     }
     let instructions = firstPoolLists.map(\.sources.count).reduce(0, +)
     let listed = lists.map(\.sources.count).reduce(0, +)
@@ -111,7 +128,7 @@ struct InstructionForecast {
     let added = added
     let firstRequests = given.answering + added.answering + (writesAnswers ? added.writing : 0)
     let counts = method.laterInstructions(
-      after: first.count + added.instructions, requests: writesAnswers ? firstRequests : nil,
+      after: given.instructions + added.instructions, requests: writesAnswers ? firstRequests : nil,
       images: images)
     return counts.map { written($0, method) }
   }
@@ -119,7 +136,7 @@ struct InstructionForecast {
   /// The size of the cache pool in each iteration.
   private var totals: [Int] {
     if method.iterations == 0 { return [] }
-    return later.reduce(into: [first.count + added.instructions]) { totals, addition in
+    return later.reduce(into: [given.instructions + added.instructions]) { totals, addition in
       totals.append(totals[totals.count - 1] + addition.instructions)
     }
   }
@@ -162,7 +179,8 @@ struct InstructionForecast {
   }
 
   private var validationCount: Int {
-    plan.validation.count + plan.validationImages.count * method.instructionsPerRequest
+    plan.validation.count + plan.validationFollowUps + plan.validationImages.count
+      * method.instructionsPerRequest
   }
 
   /// The most requests to each model. Unlike `phases`, they assume that every answer is long enough

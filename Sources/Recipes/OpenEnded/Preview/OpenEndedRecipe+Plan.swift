@@ -14,7 +14,7 @@ extension OpenEndedRecipe {
     let folder = try preparation.readImageFolder(for: models, evaluated: benchmarks.count)
     var imported =
       try folder.map { try readPlaceholders(of: $0, preparation, for: models) }
-      ?? preparation.readInstructions(for: models)
+      ?? preparation.readInstructions(for: models, benchmarks: benchmarks)
     if let folder {
       imported.records = folder.files
       imported.skipped = folder.skipped

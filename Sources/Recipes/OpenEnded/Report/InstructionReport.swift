@@ -79,7 +79,9 @@ struct InstructionReport {
     verdict.unansweredQuestions = answers.asked - rows.count
     verdict.refusedQuestions = answers.refused > 0 ? answers.refused : nil
     verdict.longAnswers = rows.count { !$0.reference.isShort }
-    verdict.augmentedQuestions = rows.count { $0.item >= plan.validation.count }
+    verdict.augmentedQuestions = rows.count {
+      $0.item >= plan.validation.count && !$0.asked.messages.isFollowUp
+    }
     verdict.lookalikes = plan.lookalikes
     verdict.lists = try store.listTrial()
     let lopsided = try store.lopsidedSkills(upTo: saved)

@@ -50,6 +50,13 @@ public struct Pools: Hashable, Sendable {
     zip(instructions, nextID.number...).allSatisfy { $0.id.number == $1 }
   }
 
+  /// Adds instructions to both pools, within the current iteration.
+  public mutating func extend(with drafts: [InstructionDraft]) {
+    let start = tuningStart
+    refresh(with: drafts)
+    tuningStart = start
+  }
+
   /// Replaces the tuning pool with new instructions and adds them to the cache pool.
   public mutating func refresh(with drafts: [InstructionDraft]) {
     tuningStart = cache.count

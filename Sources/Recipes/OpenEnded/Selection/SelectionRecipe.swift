@@ -18,7 +18,7 @@ func selectiveDistillation(
 
   for iteration in stride(from: 1, through: steps.iterations, by: 1) {
     steps.run.progress.show(pools)
-    try await steps.teacher.answer(pools, iteration: iteration)
+    pools = try await steps.teacher.answer(pools, iteration: iteration)
 
     // The student competes with the teacher on the random share of the new instructions, before it
     // is trained on them. The report plots the outcome, and no decision depends on it.

@@ -12,6 +12,7 @@ struct Augmentor {
   private let run: RunContext
   private let inputs: RunInputs
   private let plan: InstructionPlan
+  private let examples: UserExamples
   private let allowance: IterationAllowance
   /// Both pools, with only the user's instructions.
   private let imported: Pools
@@ -23,6 +24,7 @@ struct Augmentor {
     self.run = run
     self.inputs = inputs
     plan = data.plan
+    examples = data.plan.userExamples
     allowance = data.allowance
     imported = data.importedPools
   }
@@ -57,6 +59,8 @@ struct Augmentor {
   func completeFirstInstructions() async throws {
     guard plan.completesFirstInstructions else { return }
     let _: [EvaluationQuestion] = try await run.phase(.augmenting(0)) {
+      let followUps = try await FollowUps(run, inputs, examples).askForValidation(
+        after: plan.validation)
       let lists = plan.firstPoolLists(method, imported)
       if try await testLists(among: lists, imported, iteration: 0)?.isPassed != true {
         // The plan has counted on lists for the user's own questions.
@@ -67,12 +71,24 @@ struct Augmentor {
           : settings.requests(toAnswer: imported.cache, under: method.withoutAnswerLists)
             - settings.requests(toAnswer: imported.cache, under: method)
         let limit = try max(0, plan.firstPoolRequests + allowance.unusedListChecks() - saved)
-        guard try await writeWithoutAnswers(from: imported, limit: limit, iteration: 0) else {
-          return []
-        }
+        guard try await completeWithoutAnswers(limit: limit) else { return followUps }
       }
-      return try await writeValidationQuestions(like: imported)
+      return try await followUps + writeValidationQuestions(like: imported)
     }
+  }
+
+  /// Asks the examples that name no image about further images. The augmentor gets the rest.
+  ///
+  /// - Returns: false if the augmentor has failed its pilot.
+  private func completeWithoutAnswers(limit: Int) async throws -> Bool {
+    let failedLists = try run.store.jobCount(of: .answeredInstructions(iteration: 0))
+    let dealt = method.dealtInstructions(
+      examples, to: imported, fresh: plan.freshImages, limit: max(0, limit - failedLists))
+    var pools = imported
+    pools.refresh(with: dealt)
+    try run.record([.instructions(Array(pools.tuning), iteration: 1)])
+    let rest = limit - dealt.count - examples.followUpCount(of: pools.tuning)
+    return try await writeWithoutAnswers(from: pools, limit: rest, iteration: 0)
   }
 
   /// Has the teacher write the rest of the first pool with its answers. That is most of a run's
@@ -105,7 +121,7 @@ struct Augmentor {
     return method.augmentorRequests(
       from: pools, assessments: try run.store.assessments(iteration: iteration),
       fresh: plan.freshImages, limit: limit, iteration: iteration
-    ) { !unanswered.contains($0) }
+    ) { !unanswered.contains($0) && pools[$0].map(examples.isForEveryImage) != true }
   }
 
   /// The teacher's trial; nil if none of the requests includes answers.
@@ -200,7 +216,8 @@ struct Augmentor {
   }
 
   private func writeValidationQuestions(like pools: Pools) async throws -> [EvaluationQuestion] {
-    let requests = method.validationRequests(about: plan.validationImages, like: pools.cache)
+    let requests = method.validationRequests(
+      about: plan.validationImages, like: pools.cache.filter { !examples.isForEveryImage($0) })
     let replies = try await ask(requests, as: .validationInstructions, 0)
     var scratch = pools
     let decisions = admit(

@@ -50,9 +50,7 @@ struct InstructionData {
     }
     let matched = matches.controls(for: asked)
     let replacements = control.replacements
-    let sampling = RoleSampling(temperature: 0, maxTokens: inputs.settings.maxTokens.answer)
-    let questions = EvaluationQuestions(
-      name: RunReport.validationSet, items: asked, sampling: sampling)
+    let questions = inputs.settings.validationQuestions(asked)
     var swapped = questions
     swapped.items = asked.map { $0.replacingImages(by: replacements) } + matched.map(\.question)
     return ValidationSet(
@@ -112,9 +110,10 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
       pools = Pools(imported: pools.imported.map(InstructionDraft.init))
     }
   } else {
+    let benchmarks = inputs.benchmarks.flatMap(\.questions.items)
     let planned = try preparation.planInstructions(
-      preparation.readInstructions(for: models), for: models,
-      benchmarks: inputs.benchmarks.flatMap(\.questions.items))
+      preparation.readInstructions(for: models, benchmarks: benchmarks), for: models,
+      benchmarks: benchmarks)
     let pool = planned.pool
     plan = planned.plan
     try await inputs.begin(run, showing: pool.lazy.flatMap(\.images).first)
@@ -151,6 +150,15 @@ private func announce(_ forecast: InstructionForecast, _ inputs: RunInputs) {
   inputs.log.notice("the plan has \(requests) requests. \(lists.sentence)\(time ?? "")")
 }
 
+extension RunSettings {
+  /// All models answer these greedily.
+  func validationQuestions(_ items: [EvaluationQuestion]) -> EvaluationQuestions {
+    EvaluationQuestions(
+      name: RunReport.validationSet, items: items,
+      sampling: RoleSampling(temperature: 0, maxTokens: maxTokens.answer))
+  }
+}
+
 extension GenerationResult? {
   /// The reply without its reasoning; empty if there is none.
   var answer: String { flatMap { withoutReasoning($0.text) } ?? "" }
@@ -173,11 +181,13 @@ extension RunStore {
     return plan
   }
 
-  /// The recorded instructions that are new in an iteration.
+  /// The recorded instructions that are new in an iteration, without the follow-ups that the
+  /// teacher's answers have added to them.
   ///
   /// - Throws: `StoreError.corrupt` unless their ids continue those of `pools`.
   func tuningPool(of iteration: Int, after pools: Pools) throws -> [Instruction] {
-    let instructions = try instructions(iteration: iteration)
+    let end: Int64 = try value(Fact.firstFollowUp(iteration: iteration)) ?? .max
+    let instructions = try instructions(iteration: iteration).filter { $0.id.number < end }
     guard pools.isContinued(by: instructions) else {
       throw StoreError.corrupt(path: folder + "/run.sqlite", reason: "instructions are missing")
     }

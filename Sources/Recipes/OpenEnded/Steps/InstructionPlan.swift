@@ -20,8 +20,17 @@ struct InstructionPlan: Codable, Sendable {
   var requests: RequestPlan?
   /// The requests with which a small first pool is completed.
   var firstPoolRequests = 0
+  /// Nil if all of the user's instructions name their images and have their context.
+  var examples: [UserExample]?
 
-  var completesFirstInstructions: Bool { firstPoolRequests > 0 || !validationImages.isEmpty }
+  var userExamples: UserExamples { UserExamples(examples ?? []) }
+
+  /// The follow-ups of `validation`, which join it once the teacher has answered the turns before.
+  var validationFollowUps: Int { userExamples.followUpCount(of: validation.map(\.messages)) }
+
+  var completesFirstInstructions: Bool {
+    firstPoolRequests > 0 || !validationImages.isEmpty || validationFollowUps > 0
+  }
 
   /// Whether later iterations get their instructions from the augmentor. They do not if there are
   /// candidates to select from, or if the limit on requests leaves none for the augmentor.
@@ -38,7 +47,9 @@ struct InstructionPlan: Codable, Sendable {
 
   /// The requests that complete the first pool, if the teacher passes its `ListTrial`.
   func firstPoolLists(_ method: Method, _ imported: Pools) -> [AugmentorRequest] {
-    guard method.writesAnswers, firstPoolRequests > 0 else { return [] }
+    guard method.writesAnswers, firstPoolRequests > 0, userExamples.general.isEmpty else {
+      return []
+    }
     return method.augmentorRequests(
       from: imported, assessments: [:], fresh: freshImages, limit: firstPoolRequests, iteration: 0
     ) { _ in true }
@@ -54,7 +65,7 @@ struct InstructionPlan: Codable, Sendable {
     return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
   }
 
-  /// The user's validation questions, and those that the augmentor has written so far.
+  /// The user's validation questions, and those that the run has added so far: their follow-ups, and the augmentor's questions.
   func validationQuestions(in store: RunStore) throws -> [EvaluationQuestion] {
     let augmented: [EvaluationQuestion]? = try store.value(RunPhase.augmenting(0).name)
     return validation + (augmented ?? [])
@@ -76,8 +87,11 @@ extension Preparation {
     var plan = InstructionPlan()
     plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
     let evaluated = benchmarks + plan.validation
+    plan.examples = imported.examples.isEmpty ? nil : imported.examples
     plan.requests = try requestPlan(
-      for: &pool, firstInstructions: firstInstructions, evaluated: evaluated.count)
+      for: &pool, plan.userExamples, images: imported.unusedImages?.count ?? 0,
+      firstInstructions: firstInstructions,
+      evaluated: evaluated.count + plan.validationFollowUps)
     // An image that most instructions share, such as a legend, is on both sides on purpose.
     let given = pool.flatMap(\.images) + plan.laterImages
     let heldOut = Set(plan.validation.flatMap(\.images)).subtracting(given)
@@ -89,7 +103,8 @@ extension Preparation {
       of: (plan.requests?.candidates ?? []).lazy.map(\.instruction))
     logSelection(of: plan.requests?.perIteration ?? 0, from: candidates.count)
 
-    plan.freshImages = try freshImages(for: pool, plan.requests, without: evaluated)
+    plan.freshImages =
+      try imported.unusedImages ?? freshImages(for: pool, plan.requests, without: evaluated)
     let related = try completeValidation(of: &plan, heldOut, beside: pool, imported.related)
     announce(plan)
     plan.lookalikes = checkForLookalikes(
@@ -157,7 +172,7 @@ extension Preparation {
     }
     guard settings.data.validationSize == nil else { return }
     let generatedQuestions = plan.validationImages.count * settings.method.instructionsPerRequest
-    let questions = plan.validation.count + generatedQuestions
+    let questions = plan.validation.count + plan.validationFollowUps + generatedQuestions
     if questions == 0 {
       log.warning(
         """
@@ -183,16 +198,28 @@ extension InstructionPlan {
     _ pool: [Instruction], _ settings: RunSettings, holdOut: (Int) -> [Digest]
   ) {
     let method = settings.method
+    guard method.iterations > 0 else { return }
+    let examples = userExamples
+    let hasGeneral = !examples.general.isEmpty
+    if hasGeneral, requests == nil {
+      // Each image gets the examples for every image, and one of the others.
+      let (every, others) = (examples.requests(of: .everyImage), examples.requests(of: .anyImage))
+      let images = freshImages.count + Set(pool.flatMap(\.images)).count
+      firstPoolRequests = images * (every.reduce(0, +) + (others.max() ?? 0))
+    }
     // Without unused images, further instructions are left to later iterations, if there are any.
     let reusesImages =
       method.iterations == 1 && method.asksAboutNewImages && pool.contains { $0.images.count == 1 }
-    guard var total = requests?.total, !freshImages.isEmpty || reusesImages else { return }
-    let answers = settings.requests(toAnswer: pool, under: method)
+    guard var total = requests?.total, !freshImages.isEmpty || reusesImages || hasGeneral else {
+      return
+    }
+    let answers =
+      settings.requests(toAnswer: pool, under: method) + examples.followUpCount(of: pool)
     let perImage = method.instructionsPerRequest
 
     // Captioned images cannot validate a student that is pretrained on them.
     let mayHoldOut = settings.data.validationSize == nil && !settings.hasPretraining
-    if mayHoldOut {
+    if mayHoldOut, !pool.allSatisfy(examples.isGeneral) {
       let missing = DataSettings.usefulValidationSize - validation.count
       // Beside lists, these requests are a larger part of the limit, but not of the cost.
       let parts = method.writesAnswers ? 4 : 8

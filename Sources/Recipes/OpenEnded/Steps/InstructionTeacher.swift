@@ -13,6 +13,8 @@ struct InstructionTeacher {
   private let run: RunContext
   private let inputs: RunInputs
   private let allowance: IterationAllowance
+  private let examples: UserExamples
+  private let freshImages: [Digest]
 
   private var method: Method { inputs.settings.method }
 
@@ -20,23 +22,58 @@ struct InstructionTeacher {
     self.run = run
     self.inputs = inputs
     allowance = data.allowance
+    examples = data.plan.userExamples
+    freshImages = data.plan.freshImages
   }
 
   /// Answers the tuning pool. Questions about the same image share a request, and what is still
   /// without an answer after that has one to itself.
   ///
+  /// - Returns: the pools with the follow-ups that these answers have made it possible to ask.
   /// - Source: Li et al. 2023, section 3.3.1.
-  func answer(_ pools: Pools, iteration: Int) async throws {
+  func answer(_ pools: Pools, iteration: Int) async throws -> Pools {
     try await run.phase(.answering(iteration)) {
       let asked = pools.tuning.filter(inputs.settings.asksTeacher)
       try await answerInLists(asked, iteration: iteration)
 
       let listed = try run.store.listedAnswers()
       let open = asked.filter { listed[$0.id] == nil }
-      let singles = try await affordable(open, in: pools, iteration: iteration)
+      // A conversation that the teacher has written has its follow-ups already.
+      let continued = asked.filter {
+        listed[$0.id] != nil && ($0.record != nil || !method.writesAnswers)
+      }
+      let allowed = try allowance.singleAnswers(in: iteration, pools)
+      let singles = await affordable(
+        open, within: allowed.map { max(0, $0 - examples.followUpCount(of: continued)) }, in: pools)
       let requests = Requests(.teacherAnswers, about: singles[...], inputs.requests.teacherAnswer)
       try await run.askTeacher(requests, given: pools.tuning.count - open.count)
+      try await FollowUps(run, inputs, examples).askForTraining(
+        after: continued + singles, in: pools, iteration: iteration,
+        limit: allowed.map { $0 - singles.count }, answer: storedAnswer)
+      if iteration == 1 { try await tellOfUncoveredImages(in: pools) }
     }
+    guard let first: Int64 = try run.store.value(Fact.firstFollowUp(iteration: iteration)) else {
+      return pools
+    }
+    let followUps = try run.store.instructions(iteration: iteration).filter {
+      $0.id.number >= first
+    }
+    var extended = pools
+    extended.extend(with: followUps.map(InstructionDraft.init))
+    return extended
+  }
+
+  private func tellOfUncoveredImages(in pools: Pools) async throws {
+    let asked = pools.cache.filter(examples.isForEveryImage)
+    guard let example = asked.first else { return }
+    let covered = try Set(asked.filter { try storedAnswer(to: $0) != nil }.map(\.images)).count
+    let images = Set(pools.cache.filter { $0.images.count == 1 }.flatMap(\.images) + freshImages)
+    guard covered < images.count else { return }
+    await run.show(
+      .notice(
+        "\(excerpt(example.text).debugDescription) is for every image, but has an answer for only "
+          + "\(covered) of \(images.count): a new run with a higher --max-teacher-requests covers more"
+      ))
   }
 
   /// The answer that the student's is compared with; nil if its job has no result, or if the
@@ -108,19 +145,26 @@ struct InstructionTeacher {
       })
   }
 
-  /// A random sample, if the limit on requests does not cover all of these.
-  private func affordable(_ instructions: [Instruction], in pools: Pools, iteration: Int)
-    async throws -> [Instruction]
+  /// A random sample, if the limit on requests does not cover all of these and their follow-ups.
+  /// Examples that name no image are in their order of priority, so the first ones are taken.
+  private func affordable(_ instructions: [Instruction], within allowed: Int?, in pools: Pools)
+    async -> [Instruction]
   {
-    guard let allowed = try allowance.singleAnswers(in: iteration, pools),
-      allowed < instructions.count
+    guard var remaining = allowed,
+      remaining < instructions.count + examples.followUpCount(of: instructions)
     else { return instructions }
+    var random = SeededRandom(seed: method.seed, "unanswered for the verdict")
+    let order =
+      examples.general.isEmpty ? Array(random.shuffled(instructions).reversed()) : instructions
+    let sample = order.prefix { instruction in
+      remaining -= 1 + examples.followUpCount(of: [instruction])
+      return remaining >= 0
+    }
     await run.show(
       .notice(
-        "the request limit leaves \(instructions.count - allowed) of \(pools.tuning.count) "
+        "the request limit leaves \(instructions.count - sample.count) of \(pools.tuning.count) "
           + "instructions without an answer"))
-    var random = SeededRandom(seed: method.seed, "unanswered for the verdict")
-    return random.shuffled(instructions).suffix(allowed).sorted { $0.id < $1.id }
+    return sample.sorted { $0.id < $1.id }
   }
 }
 

@@ -12,7 +12,7 @@ import Logging
 
 extension Preparation {
   /// With more new instructions than this, images are reused.
-  private static let freshImagesMax = 50_000
+  static let freshImagesMax = 50_000
 
   /// Images for new instructions, in order of use: those of pretraining or else, under a limit on
   /// requests, those of the image folder. None if new instructions reuse the images of the pool.
@@ -40,10 +40,17 @@ extension Preparation {
       return []
     }
 
-    var seen = Set(evaluated.flatMap(\.images)).union(pool.lazy.flatMap(\.images))
+    return try distinctImages(
+      named: Array(names),
+      without: Set(evaluated.flatMap(\.images)).union(pool.lazy.flatMap(\.images)))
+  }
+
+  /// The readable ones of these images, in their order.
+  func distinctImages(named names: [String], without excluded: Set<Digest>) throws -> [Digest] {
+    var seen = excluded
     var images: [Digest] = []
     var unreadable: [String] = []
-    try reader.forEachImage(of: Array(names), "reading images for new instructions") {
+    try reader.forEachImage(of: names, "reading images for new instructions") {
       name, found in
       guard let image = try? found.get() else { return unreadable.append(name) }
       if seen.insert(image).inserted { images.append(image) }

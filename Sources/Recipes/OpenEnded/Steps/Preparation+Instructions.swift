@@ -9,25 +9,77 @@ import ComdStore
 import Logging
 
 extension Preparation {
-  /// The imported pool (eq. 4), with IDs in the order of the file.
-  func readInstructions(for models: PromptedModels) throws -> ImportedPool {
+  /// The imported pool (eq. 4), with IDs in the order of the file. The examples that name no image
+  /// come last.
+  ///
+  /// - Parameter benchmarks: those examples are not asked about their images.
+  func readInstructions(for models: PromptedModels, benchmarks: [EvaluationQuestion] = []) throws
+    -> ImportedPool
+  {
     let file = settings.data.instructions
-    var drafts: [InstructionDraft] = []
+    let (records, total, skipped) = try readRecords(for: models)
+    var read = records
+    let images = try imagesForGeneralExamples(of: &read, models, benchmarks: benchmarks)
+    var drafts = read.drafts
+    let examples = UserExamples(read.examples)
+    let repeated = removeRepetitions(from: &drafts)
+    if let limit = settings.data.instructionsLimit, limit < drafts.count {
+      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
+      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
+      drafts = kept.map { drafts[$0] }
+    }
+    let count = try validationCount(among: drafts, examples)
+    let related = count > 0 ? relatedImages(of: drafts) : nil
+    let (held, withheld) = try holdOut(count, of: drafts, related)
+    let trainedOn = drafts.indices.filter { !withheld.contains($0) }
+    var imported = ImportedPool(
+      instructions: Pools(imported: trainedOn.map { drafts[$0] }).cache,
+      validation: held.sorted().map { drafts[$0] }, records: total, skipped: skipped,
+      repeated: repeated, related: related)
+    imported.examples = read.examples
+    if let images { try addGeneralExamples(examples, about: images, to: &imported) }
+    if imported.instructions.isEmpty {
+      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
+    }
+    log.notice(
+      """
+      \(lastPart(of: file)) gives \(imported.instructions.count) instructions for training, and \
+      \(imported.validation.count) for validation
+      """)
+    tellOfLeaks(withheld.count - held.count, "instructions are")
+    tell(of: imported.instructions, examples)
+    return imported
+  }
+
+  private func readRecords(for models: PromptedModels) throws
+    -> (read: ReadInstructions, total: Int, skipped: SkippedRecords)
+  {
+    let file = settings.data.instructions
+    let records = InstructionFile(file, encoding: settings.reading.encoding)
+    var read = ReadInstructions(isJSON: records.isJSON)
     var skipped = SkippedRecords(phase: "instructions")
     // Records that are used without some of their messages; they do not count as invalid.
     var partial = SkippedRecords(phase: "instructions-in-part")
-    let total = try reader.forEach(
-      of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
-    ) { record, images, skipped in
+    let total = try reader.forEach(of: file, records, skipping: &skipped) {
+      record, images, skipped in
       var problems: [DataProblem.Kind] = []
+      var drafts: [InstructionDraft] = []
+      var followUps: [Message<Digest>] = []
       for (turn, question) in record.questions.enumerated() {
+        // Its length is checked once the teacher has given the answers before it.
+        if settings.turns == .context, let followUp = question.asFollowUp(images) {
+          followUps.append(followUp)
+          continue
+        }
         let messages =
           settings.turns == .split ? question.alone(images) : question.withContext(images)
         if let problem = tooLong(messages, for: models) {
           // Later questions have at least this context, so they need not be tokenized.
+          let next = record.questions.dropFirst(turn + 1).first
+          let isContext = settings.turns == .context && next?.asFollowUp(images) != nil
           let endsRecord =
-            turn + 1 < record.questions.count
-            && tooLong(messages.dropLast() + [.user("")], for: models) != nil
+            isContext
+            || next != nil && tooLong(messages.dropLast() + [.user("")], for: models) != nil
           problems += repeatElement(problem, count: endsRecord ? record.questions.count - turn : 1)
           if endsRecord { break }
           continue
@@ -37,6 +89,7 @@ extension Preparation {
             messages: messages, reference: question.reference, type: record.type,
             lineage: .imported(record: record.name, turn: turn)))
       }
+      read.add(drafts, followedBy: followUps, isForEveryImage: record.isForEveryImage)
       func problem(_ kind: DataProblem.Kind) -> DataProblem {
         DataProblem(file: file, record: record.number, line: record.line, kind)
       }
@@ -50,36 +103,24 @@ extension Preparation {
     }
     try partial.finish(of: total, atMost: 1, in: folder, log)
     try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
-    let repeated = removeRepetitions(from: &drafts)
-    if let limit = settings.data.instructionsLimit, limit < drafts.count {
-      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
-      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
-      drafts = kept.map { drafts[$0] }
-    }
+    return (read, total, skipped)
+  }
+
+  /// How many of the instructions are held out. Their follow-ups are held out with them.
+  private func validationCount(among drafts: [InstructionDraft], _ examples: UserExamples) throws
+    -> Int
+  {
     var count = settings.data.validationSize(of: drafts.count)
     if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
-      count = min(count, limit / 5)
+      let turns = drafts.count + examples.followUpCount(of: drafts.lazy.map(\.instruction))
+      count = min(count, limit / 5 * drafts.count / max(1, turns))
     }
+    // The examples that name no image make up the rest.
+    if !examples.general.isEmpty { return min(count, drafts.count) / 2 }
     if count > drafts.count / 2, !drafts.isEmpty {
       throw PreparationError.validationSetTooLarge(count, of: drafts.count)
     }
-    let related = count > 0 ? relatedImages(of: drafts) : nil
-    let (held, withheld) = try holdOut(count, of: drafts, related)
-    let trainedOn = drafts.indices.filter { !withheld.contains($0) }
-    let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
-    if pool.isEmpty {
-      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
-    }
-    log.notice(
-      """
-      \(lastPart(of: file)) gives \(pool.count) instructions for training, and \(held.count) for \
-      validation
-      """)
-    tellOfLeaks(withheld.count - held.count, "instructions are")
-    tell(of: pool)
-    return ImportedPool(
-      instructions: pool, validation: held.sorted().map { drafts[$0] }, records: total,
-      skipped: skipped, repeated: repeated, related: related)
+    return count
   }
 
   /// Keeps only the first of the instructions that would ask the teacher the same about the same
@@ -124,16 +165,19 @@ extension Preparation {
     return split
   }
 
-  private func tell(of pool: [Instruction]) {
+  private func tell(of pool: [Instruction], _ examples: UserExamples) {
     let shown = pool.count { !$0.images.isEmpty }
     if shown == 0 {
       log.warning(
         """
         none of the \(pool.count) instructions has an image, so the student is fine-tuned on text \
-        alone. To use your images, name one in each record: {"image": "1.jpg", "question": "…"}
+        alone. Questions without an image are asked about those in \(settings.data.images) if it has \
+        any, the models can see them, and a JSON file has no answers
         """)
     } else if shown < pool.count {
-      log.notice("\(pool.count - shown) of the training instructions have no image")
+      log.notice(
+        "\(pool.count - shown) of the training instructions have no image, so they are asked as text alone"
+      )
     }
     if settings.reading.instructionsPerImage != nil,
       (try? store.fact(Fact.firstInstructions)) == nil
@@ -145,7 +189,8 @@ extension Preparation {
         for more
         """)
     }
-    let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
+    let followUps =
+      pool.count { $0.explicitMessages?.isFollowUp == true } + examples.followUpCount(of: pool)
     if followUps > 0 {
       log.notice(
         """

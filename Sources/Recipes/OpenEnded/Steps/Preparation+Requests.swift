@@ -16,21 +16,29 @@ extension Preparation {
   ///
   /// - Parameters:
   ///   - pool: all of the user's instructions; afterwards, those of the first iteration.
+  ///   - images: how many the examples for every image have yet to be asked about.
   ///   - evaluated: the items of the validation set and the evaluation sets.
   /// - Returns: nil if there is no limit.
   /// - Throws: `PreparationError` if the limit leaves too little for training.
-  func requestPlan(for pool: inout [Instruction], firstInstructions: Int?, evaluated: Int) throws
+  func requestPlan(
+    for pool: inout [Instruction], _ examples: UserExamples, images: Int, firstInstructions: Int?,
+    evaluated: Int
+  ) throws
     -> RequestPlan?
   {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
     var available = try requestsForTraining(
       of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
     var checks = 0
-    if asksForLists(about: pool, within: available) {
+    if examples.general.isEmpty, asksForLists(about: pool, within: available) {
       available -= try min(available / 2, previewedAnswers(listedIn: pool))
       checks = min(available / 4, settings.method.requestsForListTrial)
     }
-    var (first, later) = divide(available - checks, among: pool)
+    let perImage = examples.requests(of: .everyImage).reduce(0, +)
+    let shown = images + Set(pool.lazy.flatMap(\.images)).count
+    let forEveryImage = min((available - checks) / 2, perImage * shown)
+    var (first, later) = divide(available - checks - forEveryImage, among: pool, examples)
+    later.total = available - checks
     later.listChecks = checks
     if first.count < pool.count {
       log.notice(
@@ -74,11 +82,16 @@ extension Preparation {
   }
 
   /// The instructions of the first iteration, and the plan for the others.
-  private func divide(_ requests: Int, among pool: [Instruction])
+  private func divide(_ requests: Int, among pool: [Instruction], _ examples: UserExamples)
     -> (first: [InstructionDraft], plan: RequestPlan)
   {
-    settings.method.plan(requests, for: pool.map(InstructionDraft.init)) {
-      !settings.asksTeacher(about: $0.instruction)
+    // Follow-ups take their part of the requests.
+    let followUps = examples.followUpCount(of: pool)
+    let turns =
+      followUps == 0 ? 1 : followUps + settings.requests(toAnswer: pool, under: settings.method)
+    let share = requests * (turns - followUps) / turns
+    return settings.method.plan(share, for: pool.map(InstructionDraft.init)) {
+      !settings.asksTeacher(about: $0.instruction) || examples.isForEveryImage($0.instruction)
     }
   }
 

@@ -87,8 +87,8 @@ public struct SettingsTable: Sendable {
     for: [.instructions], default: .instructionsFile,
     flag: SettingFlag("instructions", "file", in: .instructions), pin: .fileName,
     help: """
-      Example questions, as a JSON Lines file with the fields `image` and `question`, or in \
-      another format of docs/data.md, such as LLaVA's.
+      Example questions, as a text file with one on each line, as CSV or JSON Lines with the \
+      fields `image` and `question`, or in another format of docs/data.md, such as LLaVA's.
       """)
   public let instructionsPerImage = Setting(
     "data.instructions_per_image", .integer(BootstrapPlan.perImageRange),

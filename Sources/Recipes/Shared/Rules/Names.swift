@@ -114,6 +114,11 @@ extension JobArray {
     JobArray("answered instructions \(iteration)", role: .augmentor)
   }
 
+  /// The teacher's answers to one turn of the validation set's conversations, counted from 1.
+  public static func validationTurns(_ turn: Int) -> JobArray {
+    JobArray("validation turn \(turn)", role: .teacher)
+  }
+
   /// Indexed by `QuestionList.index`.
   public static func listedAnswers(iteration: Int) -> JobArray {
     JobArray("listed answers \(iteration)", role: .teacher)

@@ -178,7 +178,7 @@ extension [AugmentorRequest] {
 }
 
 /// The unused images in their order, and then those with the fewest instructions.
-private func imagesByUse(fresh: [Digest], in pools: Pools, seed: UInt64) -> [Digest] {
+func imagesByUse(fresh: [Digest], in pools: Pools, seed: UInt64) -> [Digest] {
   var uses: [Digest: Int] = [:]
   var used: [Digest] = []
   for instruction in pools.cache where instruction.images.count == 1 {

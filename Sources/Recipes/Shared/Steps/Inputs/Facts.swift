@@ -36,5 +36,7 @@ extension Fact {
   package static func fittedImages(iteration: Int) -> String { "fitted_images_\(iteration)" }
   /// The number of truncated teacher answers in the student's training data.
   static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
+  /// The number of the first instruction that an iteration has added as a follow-up.
+  package static func firstFollowUp(iteration: Int) -> String { "first_follow_up_\(iteration)" }
   package static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }
 }

@@ -1,5 +1,5 @@
 package import ComdMessages
-import ComdOpenEndedRules
+package import ComdOpenEndedRules
 package import ComdSharedRules
 
 /// The user's instructions, and the records that cannot be used.
@@ -14,6 +14,9 @@ package struct ImportedPool {
   var repeated = 0
   /// The groups from which the validation set was drawn; nil if there is none.
   package var related: RelatedImages?
+  package var examples: [UserExample] = []
+  /// If some examples name no image: the images that neither set uses yet, in their order of use.
+  package var unusedImages: [Digest]?
 
   package init(
     instructions: [Instruction], validation: [InstructionDraft], records: Int,
