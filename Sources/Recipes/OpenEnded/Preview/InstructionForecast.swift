@@ -119,8 +119,14 @@ struct InstructionForecast {
       let iterations = selected.answering > 0 ? max(0, method.iterations - 1) : 0
       return Array(repeating: selected, count: iterations)
     }
-    let writesAnswers = method.writesAnswers && first.contains(where: \.suitsAnswerList)
+    let writesConversations = plan.writesConversations == true
+    let writesAnswers =
+      method.writesAnswers && (writesConversations || first.contains(where: \.suitsAnswerList))
     var method = writesAnswers ? method : method.withoutAnswerLists
+    // Long answers leave room for fewer turns.
+    if writesConversations, added.lists > 0 {
+      method.answersPerRequest = max(2, added.listed / added.lists)
+    }
     method.maxTeacherRequests = plan.requests?.total
     // The paper's rule has no minimum, so assume one variant of each first instruction.
     if method.minNewInstructions == 0, plan.requests == nil { method.minNewInstructions = nil }
@@ -143,7 +149,8 @@ struct InstructionForecast {
 
   /// What the lists of answers take; nil if the run has none. A token is about four bytes of text.
   var lists: AnswerListForecast? {
-    let suitable = first.filter(\.suitsAnswerList)
+    let writesConversations = plan.writesConversations == true
+    let suitable = writesConversations ? first : first.filter(\.suitsAnswerList)
     let given = given
     let written = [added] + later
     let pairs = written.map(\.listed).reduce(0, +)
@@ -156,10 +163,19 @@ struct InstructionForecast {
     let answer = 3
     let items = given.listed + pairs
     let writtenQuestions = written.filter { $0.writing > 0 }.map(\.listed).reduce(0, +)
-    return AnswerListForecast(
+    var forecast = AnswerListForecast(
       lists: given.lists + pairLists, answers: items,
       promptTokens: (given.lists + pairLists) * wording + items * (number + questionTokens),
       replyTokens: items * (number + answer) + writtenQuestions * questionTokens)
+    if writesConversations {
+      // What a conversation adds: to the wording, as JSON around a sentence, and for a paragraph.
+      let (longerWording, sentence, paragraph) = (110, 25, 80)
+      let turns = firstPoolLists.compactMap(\.turns).joined()
+      let long = pairs * turns.count(where: \.isLong) / max(1, turns.count)
+      forecast.promptTokens += pairLists * longerWording
+      forecast.replyTokens += pairs * sentence + long * paragraph
+    }
+    return forecast
   }
 
   /// The instructions of an iteration's random share, on which the student competes.
@@ -211,11 +227,13 @@ struct InstructionForecast {
 
     // The instructions about one image form one sample, in which they share its tokens.
     let images = Set(first.lazy.flatMap(\.images) + firstPoolLists.flatMap(\.images)).count
-    let shown = first.count + (firstPoolLists.isEmpty ? 0 : added.instructions)
+    let shown = given.instructions + (firstPoolLists.isEmpty ? 0 : added.instructions)
     let perImage = images > 0 ? min(method.turnsMax, max(1, shown / images)) : 1
     var shape = SampleShape.typical
-    // Lists have only short answers.
-    if added.lists > 0 { shape.textTokens = Self.tokensOfShortTurn }
+    // Lists have only short answers, unlike conversations.
+    if added.lists > 0, plan.writesConversations != true {
+      shape.textTokens = Self.tokensOfShortTurn
+    }
     shape.textTokens *= perImage
     let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: shape)
     /// The student's time for these numbers of instructions.

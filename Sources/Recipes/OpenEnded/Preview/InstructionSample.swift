@@ -86,18 +86,27 @@ package struct InstructionSample: PreviewSample {
     } catch let unusable as Unusable {
       return [Example(images: images, problem: "no list: " + unusable.reason)]
     }
-    let written = zip(list.sources, list.proposals(in: reply)).compactMap {
-      source, proposal -> Example? in
-      guard let text = proposal.reply, !text.isEmpty else { return nil }
+    let proposals = list.proposals(in: reply)
+    var conversation: [Message<Digest>]?
+    let written = zip(list.sources, proposals).compactMap { source, proposal -> Example? in
+      let context = proposal.turn?.isFollowUp == true ? conversation : []
+      conversation = nil
+      guard let context, let text = proposal.reply, !text.isEmpty else { return nil }
+      let messages = context + [.user(text, images: context.isEmpty ? list.images : [])]
+      conversation = proposal.answer.map { messages + [.assistant($0)] }
       let instruction = Instruction(
-        id: InstructionID(0), images: list.images, text: text, type: source.type,
+        id: InstructionID(0), messages: messages, type: source.type,
         lineage: .augmented(from: source.id, iteration: 0))
       let problem = proposal.answer == nil ? "no answer in the list, so it is asked singly" : nil
       return Example(
         images: images, instruction: instruction, answer: proposal.answer, problem: problem)
     }
     let problem = "the reply is no list of questions and answers: " + excerpt(reply.text)
-    return written.isEmpty ? [Example(images: images, problem: problem)] : written
+    // A verbatim turn is there whatever the reply says.
+    let isList = proposals.contains {
+      $0.answer != nil || $0.turn?.isVerbatim != true && $0.reply?.isEmpty == false
+    }
+    return isList ? written : [Example(images: images, problem: problem)]
   }
 
   private struct Unusable: Error { let reason: String }

@@ -117,11 +117,9 @@ struct Augmentor {
   private func requests(_ method: Method, from pools: Pools, limit: Int?, iteration: Int) throws
     -> [AugmentorRequest]
   {
-    let unanswered = try run.store.unansweredInstructions()
-    return method.augmentorRequests(
-      from: pools, assessments: try run.store.assessments(iteration: iteration),
-      fresh: plan.freshImages, limit: limit, iteration: iteration
-    ) { !unanswered.contains($0) && pools[$0].map(examples.isForEveryImage) != true }
+    try plan.augmentorRequests(
+      method, from: pools, assessments: run.store.assessments(iteration: iteration),
+      unanswered: run.store.unansweredInstructions(), limit: limit, iteration: iteration)
   }
 
   /// The teacher's trial; nil if none of the requests includes answers.
@@ -130,7 +128,8 @@ struct Augmentor {
   {
     let lists = requests.filter(\.includesAnswers)
     if lists.isEmpty { return nil }
-    return try await ListTester(run, inputs).trial(on: lists.count) { count, stage in
+    let tester = ListTester(run, inputs, hasLongAnswers: plan.writesConversations == true)
+    return try await tester.trial(on: lists.count) { count, stage in
       let array = JobArray.answeredInstructions(iteration: iteration)
       let sent = Array(lists.prefix(count))
       try await run.ask(

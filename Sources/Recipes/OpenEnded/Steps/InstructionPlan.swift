@@ -22,6 +22,8 @@ struct InstructionPlan: Codable, Sendable {
   var firstPoolRequests = 0
   /// Nil if all of the user's instructions name their images and have their context.
   var examples: [UserExample]?
+  /// True if the teacher writes conversations instead of lists of short answers, and otherwise absent.
+  var writesConversations: Bool?
 
   var userExamples: UserExamples { UserExamples(examples ?? []) }
 
@@ -47,12 +49,32 @@ struct InstructionPlan: Codable, Sendable {
 
   /// The requests that complete the first pool, if the teacher passes its `ListTrial`.
   func firstPoolLists(_ method: Method, _ imported: Pools) -> [AugmentorRequest] {
-    guard method.writesAnswers, firstPoolRequests > 0, userExamples.general.isEmpty else {
-      return []
+    guard method.writesAnswers, firstPoolRequests > 0, allowsLists else { return [] }
+    return augmentorRequests(method, from: imported, limit: firstPoolRequests, iteration: 0)
+  }
+
+  /// Only a conversation can have the examples that name no image as they are written.
+  var allowsLists: Bool { writesConversations == true || userExamples.general.isEmpty }
+
+  /// See `Method.augmentorRequests`.
+  ///
+  /// - Parameter unanswered: instructions that are of no use as examples.
+  func augmentorRequests(
+    _ method: Method, from pools: Pools, assessments: [InstructionID: Assessment] = [:],
+    unanswered: Set<InstructionID> = [], limit: Int?, iteration: Int
+  ) -> [AugmentorRequest] {
+    let examples = userExamples
+    func isUsable(_ id: InstructionID) -> Bool {
+      !unanswered.contains(id) && pools[id].map(examples.isForEveryImage) != true
     }
-    return method.augmentorRequests(
-      from: imported, assessments: [:], fresh: freshImages, limit: firstPoolRequests, iteration: 0
-    ) { _ in true }
+    guard writesConversations == true, method.writesAnswers else {
+      return method.augmentorRequests(
+        from: pools, assessments: assessments, fresh: freshImages, limit: limit,
+        iteration: iteration, isUsable: isUsable)
+    }
+    return method.conversationRequests(
+      from: pools, like: examples, assessments: assessments, fresh: freshImages, limit: limit,
+      iteration: iteration, isUsable: isUsable)
   }
 
   /// The images that may be trained on, besides those of the first pool.
@@ -88,8 +110,14 @@ extension Preparation {
     plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
     let evaluated = benchmarks + plan.validation
     plan.examples = imported.examples.isEmpty ? nil : imported.examples
+    // The teacher's own first instructions are no examples of what the user wants.
+    if settings.method.writesAnswers, settings.reading.instructionsPerImage == nil,
+      prompts.conversation != nil, plan.userExamples.callForConversations(in: pool)
+    {
+      plan.writesConversations = true
+    }
     plan.requests = try requestPlan(
-      for: &pool, plan.userExamples, images: imported.unusedImages?.count ?? 0,
+      for: &pool, plan, images: imported.unusedImages?.count ?? 0,
       firstInstructions: firstInstructions,
       evaluated: evaluated.count + plan.validationFollowUps)
     // An image that most instructions share, such as a legend, is on both sides on purpose.

@@ -16,10 +16,13 @@ struct ListTester {
 
   private let run: RunContext
   private let inputs: RunInputs
+  private let hasLongAnswers: Bool
 
   private var method: Method { inputs.settings.method }
 
-  init(_ run: RunContext, _ inputs: RunInputs) {
+  /// - Parameter hasLongAnswers: those are not asked for again, because no rule could compare them.
+  init(_ run: RunContext, _ inputs: RunInputs, hasLongAnswers: Bool = false) {
+    self.hasLongAnswers = hasLongAnswers
     self.run = run
     self.inputs = inputs
   }
@@ -69,7 +72,11 @@ struct ListTester {
     async throws -> [ListedAnswer]
   {
     var random = SeededRandom(seed: method.seed, "list trial")
-    let answered = listed.filter { $0.answer != nil }
+    let answered = listed.filter { entry in
+      entry.answer.map {
+        !hasLongAnswers || ReferenceAnswer($0, to: entry.instruction.text).isShort
+      } ?? false
+    }
     let sample = Array(random.shuffled(answered).prefix(method.requestsForListTrial))
     let requests = Requests(
       .listTrial, count: sample.count, record: { sample[$0].instruction.record },

@@ -21,7 +21,7 @@ extension Preparation {
   /// - Returns: nil if there is no limit.
   /// - Throws: `PreparationError` if the limit leaves too little for training.
   func requestPlan(
-    for pool: inout [Instruction], _ examples: UserExamples, images: Int, firstInstructions: Int?,
+    for pool: inout [Instruction], _ plan: InstructionPlan, images: Int, firstInstructions: Int?,
     evaluated: Int
   ) throws
     -> RequestPlan?
@@ -30,7 +30,8 @@ extension Preparation {
     var available = try requestsForTraining(
       of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
     var checks = 0
-    if examples.general.isEmpty, asksForLists(about: pool, within: available) {
+    let examples = plan.userExamples
+    if plan.allowsLists, asksForLists(about: pool, plan, within: available) {
       available -= try min(available / 2, previewedAnswers(listedIn: pool))
       checks = min(available / 4, settings.method.requestsForListTrial)
     }
@@ -54,12 +55,16 @@ extension Preparation {
   }
 
   /// Says so in a notice if the settings allow lists, but the instructions do not.
-  private func asksForLists(about pool: [Instruction], within requests: Int) -> Bool {
+  private func asksForLists(
+    about pool: [Instruction], _ plan: InstructionPlan, within requests: Int
+  ) -> Bool {
     let method = settings.method
     guard method.usesAnswerLists else { return false }
     let asked = pool.filter(settings.asksTeacher)
     let lists = method.questionLists(of: asked).count
-    let writesLists = asked.count < requests && pool.contains(where: \.suitsAnswerList)
+    let writesLists =
+      asked.count < requests
+      && (plan.writesConversations == true || pool.contains(where: \.suitsAnswerList))
     guard lists > 0 || writesLists else {
       log.notice(
         """

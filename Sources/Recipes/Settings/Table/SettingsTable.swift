@@ -132,9 +132,9 @@ public struct SettingsTable: Sendable {
     "prompts", .path, in: .prompts, for: [.instructions], pin: .fileName,
     help: """
       A folder of files that override the built-in prompts: judge.txt, preference.txt, \
-      augmentor.txt, augmentor_list.txt, pair_list.txt, answer_list.txt, bootstrap.txt, \
-      system.txt, captions.txt, tasks.txt. In the first seven, {image} marks the image's position. \
-      Put static text first: it is served from the prefix cache.
+      augmentor.txt, augmentor_list.txt, pair_list.txt, conversation.txt, answer_list.txt, \
+      bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first eight, {image} marks the \
+      image's position. Put static text first: it is served from the prefix cache.
       """)
   public let benchmarks = Setting(
     "evaluate", ValueType.benchmark.list(allowed: "a list of mappings"), in: .member(\.evaluate),

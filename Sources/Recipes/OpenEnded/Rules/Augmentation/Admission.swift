@@ -13,6 +13,9 @@ public struct Proposal: Hashable, Sendable {
   public var isTruncated: Bool
   /// The answer that has come with the instruction, if any.
   public var answer: String?
+  /// What was asked for, if it is a turn of a conversation.
+  public var turn: RequestedTurn?
+
   public init(
     from: InstructionID, images: [Digest]? = nil, reply: String?, isTruncated: Bool = false
   ) {
@@ -34,7 +37,8 @@ public struct Decision: Hashable, Sendable {
 /// Each proposal is cleaned, then compared with every instruction about the same image, including
 /// those admitted before it. It is admitted unless `method.duplicates` finds it too similar to one.
 /// It inherits its source's task type and system prompt, and the images, unless the proposal has
-/// its own. It does not inherit earlier turns.
+/// its own. It does not inherit earlier turns. A follow-up has the proposal before it as its
+/// context, and is rejected unless that is admitted with an answer.
 ///
 /// - Parameter prompts: a reply that quotes the augmentor's prompt is rejected.
 /// - Returns: one decision per proposal, in the same order.
@@ -55,23 +59,34 @@ public func admit(
     of: pools.cache, images: Set(sources.map(\.images)), method: method)
   var drafts: [InstructionDraft] = []
   var decisions: [Decision] = []
+  // The previous proposal with its answer; nil if it lacks one, or is rejected.
+  var conversation: [Message<Digest>]?
   for (proposal, source) in zip(proposals, sources) {
     let outcome: ProposalOutcome
+    let earlier = conversation
+    conversation = nil
     do throws(ProposalRejection) {
-      guard let reply = proposal.reply else { throw .failed }
-      if proposal.isTruncated { throw .form("truncated") }
-      let text = try cleanProposal(
-        reply, like: source.text, charactersMax: Method.instructionCharactersMax(like: source.text))
-      if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {
-        throw .form("repeats the prompt")
-      }
+      let text = try proposal.cleanText(like: source, prompts: prompts)
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
-      try index.insert(text, of: source.images, as: id)
-      let system = source.explicitMessages?.filter { $0.role == .system } ?? []
+      let messages: [Message<Digest>]
+      if proposal.turn?.isFollowUp == true {
+        // The same words ask something else after another turn, so it is no duplicate.
+        guard let earlier else { throw .form("follows a turn without an answer") }
+        messages = earlier + [.user(text)]
+      } else {
+        do throws(ProposalRejection) {
+          try index.insert(text, of: source.images, as: id)
+        } catch {
+          if proposal.turn?.isVerbatim != true { throw error }
+        }
+        let system = source.explicitMessages?.filter { $0.role == .system } ?? []
+        messages = system + [.user(text, images: source.images)]
+      }
       drafts.append(
         InstructionDraft(
-          messages: system + [.user(text, images: source.images)], type: source.type,
+          messages: messages, type: source.type,
           lineage: .augmented(from: source.id, iteration: iteration)))
+      conversation = proposal.answer.map { messages + [.assistant($0)] }
       outcome = .admitted(id)
     } catch {
       outcome = .rejected(error)
@@ -80,6 +95,24 @@ public func admit(
   }
   pools.refresh(with: drafts)
   return decisions
+}
+
+extension Proposal {
+  /// The instruction in the reply.
+  fileprivate func cleanText(like source: Instruction, prompts: PromptSet?)
+    throws(ProposalRejection) -> String
+  {
+    if let turn, turn.isVerbatim { return turn.text }
+    guard let reply else { throw .failed }
+    if isTruncated { throw .form("truncated") }
+    let example = turn?.text ?? source.text
+    let text = try cleanProposal(
+      reply, like: example, charactersMax: Method.instructionCharactersMax(like: example))
+    if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {
+      throw .form("repeats the prompt")
+    }
+    return text
+  }
 }
 
 /// Returns the decisions about the proposals that `admit` would reject, each taken on its own.

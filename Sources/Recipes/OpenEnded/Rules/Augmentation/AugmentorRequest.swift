@@ -12,6 +12,9 @@ public struct AugmentorRequest: Hashable, Sendable {
   public var sources: [Instruction]
   /// Whether the reply also answers the new instructions: see `Method.writesAnswers`.
   public var includesAnswers = false
+  /// One for each source, if the request is for a conversation. An example with several turns is
+  /// then repeated in `sources`.
+  public var turns: [RequestedTurn]?
 
   /// The request for one instruction about the images of its source, as in the paper.
   public init(like source: Instruction) {
@@ -24,6 +27,19 @@ public struct AugmentorRequest: Hashable, Sendable {
   ///
   /// - Parameter reply: nil if the job failed permanently.
   public func proposals(in reply: GenerationResult?) -> [Proposal] {
+    if let turns {
+      let written = pairs(
+        inConversation: reply.flatMap { withoutReasoning($0.text) } ?? "", like: turns,
+        isTruncated: reply?.stop.isTruncated ?? false)
+      return turns.indices.map { index in
+        var proposal = Proposal(
+          from: sources[index].id, images: images,
+          reply: reply == nil ? nil : written[index].question)
+        proposal.answer = written[index].answer
+        proposal.turn = turns[index]
+        return proposal
+      }
+    }
     guard let reply else {
       return sources.map { Proposal(from: $0.id, images: images, reply: nil) }
     }
@@ -129,7 +145,7 @@ extension Method {
   ///
   /// - Parameter withAnswers: whether the sources that suit it get lists with answers. The others
   ///   have lists of their own, and each takes a further request for its answer.
-  private func listRequests(
+  func listRequests(
     from sources: ArraySlice<Instruction>, about images: [Digest], limit: Int?, withAnswers: Bool
   ) -> [AugmentorRequest] {
     var requests: [AugmentorRequest] = []

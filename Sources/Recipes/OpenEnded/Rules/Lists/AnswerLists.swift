@@ -44,7 +44,7 @@ extension EvaluationQuestion {
   public var expectsShortAnswer: Bool { asksForFewWords(text, type: type) }
 }
 
-private func asksForFewWords(_ text: String, type: InstructionType?) -> Bool {
+func asksForFewWords(_ text: String, type: InstructionType?) -> Bool {
   type != .detail && type != .complexReasoning
     && !["description", "reasoning"].contains(keywordSkill(of: text))
 }

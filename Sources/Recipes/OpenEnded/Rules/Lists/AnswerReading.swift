@@ -6,7 +6,7 @@ import ComdMessages
 // beginning, end or question is in doubt is not guessed at: its question is asked singly.
 
 /// A longer answer in a text is asked for again, with a reply to itself.
-private let answerWordsMax = 25
+let answerWordsMax = 25
 /// What the prompts ask for in place of a long answer.
 let longAnswerMark = "LONG"
 
@@ -20,7 +20,49 @@ func pairs(inList reply: String, like sources: [String], isTruncated: Bool)
   let written =
     structuredList(in: reply).map { $0.map(Pair.init) }
     ?? textList(in: reply, of: sources.count, isTruncated: isTruncated).map(Pair.init)
-  return zip(1..., sources).map { number, source in
+  return pairs(among: written, like: sources)
+}
+
+/// The question and the answer for each turn of a conversation, like `pairs(inList:)`. A verbatim
+/// turn keeps its wording, and has an answer only if the reply repeats that wording.
+func pairs(inConversation reply: String, like turns: [RequestedTurn], isTruncated: Bool)
+  -> [(question: String, answer: String?)]
+{
+  var written: [Pair] = []
+  if let items = structuredList(in: reply) {
+    // Without numbers, a missing item would attach a follow-up to the wrong turn.
+    let isAligned = isTruncated ? items.count <= turns.count : items.count == turns.count
+    written = items.compactMap { item in
+      var pair = Pair(item)
+      guard let number = item.statedNumber ?? (isAligned ? item.number : nil) else { return nil }
+      pair.number = number
+      return pair
+    }
+  } else if documentStart(in: reply) == nil {
+    written = textList(in: reply, of: turns.count, isTruncated: isTruncated).map(Pair.init)
+  }
+  for index in written.indices {
+    written[index].question = written[index].question.map { line in
+      let marks = [RequestedTurn.followUpMark, RequestedTurn.verbatimMark]
+      return trimmed(marks.reduce(line) { $0.replacing($1, with: "") })
+    }
+  }
+  return zip(turns, pairs(among: written, like: turns.map(\.text))).enumerated().map {
+    index, entry in
+    let (turn, pair) = entry
+    guard turn.isVerbatim else { return pair }
+    let repeated = written.last { pair in
+      let question = pair.question.flatMap(parts(ofLine:)).joined(separator: " ")
+      return pair.number == index + 1 && words(of: question) == words(of: turn.text)
+    }
+    return (turn.text, repeated?.answer)
+  }
+}
+
+private func pairs(among written: [Pair], like sources: [String]) -> [(
+  question: String, answer: String?
+)] {
+  zip(1..., sources).map { number, source in
     // A reply may have several lists, such as the repeated examples and then its own.
     let usable = written.filter { $0.number == number }.compactMap { pair in
       let lines = pair.question.flatMap(parts(ofLine:))

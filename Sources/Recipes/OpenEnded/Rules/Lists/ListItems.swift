@@ -82,6 +82,8 @@ struct StructuredItem {
   var question: String?
   var answer: String?
   var text: String?
+  /// The number that the object itself has as a member.
+  var statedNumber: Int?
 }
 
 /// The items of a reply in JSON; nil for any other reply. A truncated document keeps its complete
@@ -111,7 +113,7 @@ func structuredList(in reply: String) -> [StructuredItem]? {
     }
     return StructuredItem(
       number: number, question: member("question", "new_question", "instruction", "q"),
-      answer: member("answer", "a"))
+      answer: member("answer", "a"), statedNumber: member("number").flatMap { Int($0) })
   }
 }
 

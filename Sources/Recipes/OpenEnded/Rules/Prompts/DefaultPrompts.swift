@@ -86,6 +86,25 @@ private func standardPrompt(_ role: PromptRole) -> String {
     the answer. If an answer needs more than one sentence, put \(longAnswerMark) in its place. \
     Write N/A where the image does not suit an example.
     """
+  case .conversation:
+    """
+    These examples show what users ask about images:
+
+    {questions}
+
+    For each example, write one question or instruction of the same kind about this image, and \
+    answer it. Keep the example's wording if it suits the image, and otherwise keep its language \
+    and any sentence about the format of the answer. Each must be answerable from the image, and \
+    differ in content from the others. Of the yes-or-no questions, about half must have the answer \
+    no. Copy an example marked \(RequestedTurn.verbatimMark) word for word. An example marked \
+    \(RequestedTurn.followUpMark) continues the conversation of the item before it: its question \
+    must refer to that item's question or answer. Every other item must be understandable alone. \
+    Give each answer as you would in a chat, at the length that its question calls for.
+
+    Reply with a JSON array only, with one object for each example, in the same order and without \
+    the marks: [{"number": 1, "question": "…", "answer": "…"}]. Leave out an example if the image \
+    suits no question of its kind.
+    """
   case .answerList:
     """
     {questions}
@@ -144,7 +163,8 @@ private func smallTeacherPrompt(_ role: PromptRole) -> String {
     complex: a question about what is happening, which needs reasoning but can be answered by \
     looking closely
     """
-  case .system, .judge, .preference, .augmentorList, .pairList, .answerList, .captions:
+  case .system, .judge, .preference, .augmentorList, .pairList, .conversation, .answerList,
+    .captions:
     standardPrompt(role)
   }
 }

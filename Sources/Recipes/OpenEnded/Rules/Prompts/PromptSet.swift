@@ -15,6 +15,9 @@ public struct PromptSet: Hashable, Codable, Sendable {
   public var augmentor: PromptTemplate
   public var augmentorList: PromptTemplate
   public var pairList: PromptTemplate
+  /// Nil if the user has replaced `pairList`, but not this. The built-in prompt must not take the
+  /// place of theirs.
+  public var conversation: PromptTemplate?
   public var answerList: PromptTemplate
   public var bootstrap: PromptTemplate
   /// Captioning instructions; never empty.
@@ -37,6 +40,9 @@ public struct PromptSet: Hashable, Codable, Sendable {
     augmentor = try PromptTemplate(text(.augmentor), role: .augmentor)
     augmentorList = try PromptTemplate(text(.augmentorList), role: .augmentorList)
     pairList = try PromptTemplate(text(.pairList), role: .pairList)
+    if texts[.pairList] == nil || texts[.conversation] != nil {
+      conversation = try PromptTemplate(text(.conversation), role: .conversation)
+    }
     answerList = try PromptTemplate(text(.answerList), role: .answerList)
     bootstrap = try PromptTemplate(text(.bootstrap), role: .bootstrap)
     captions = lines(of: text(.captions)).map(\.text)
@@ -105,25 +111,31 @@ extension PromptSet {
   /// - Source: Li et al. 2023, section 3.3.3.
   public func newInstructions(_ request: AugmentorRequest, in template: ChatTemplate) -> Prompt {
     let text: (preamble: String, rest: String)
-    if !request.includesAnswers, request.sources.count == 1, let source = request.sources.first {
+    if let turns = request.turns, let conversation {
+      text = conversation.filled([.questions: numberedList(of: turns.map(\.marked))])
+    } else if !request.includesAnswers, request.sources.count == 1,
+      let source = request.sources.first
+    {
       let task = tasks[source.type] ?? source.type.name
       text = augmentor.filled([.question: source.text, .task: task])
     } else {
       let list = request.includesAnswers ? pairList : augmentorList
-      text = list.filled([.questions: numberedList(of: request.sources)])
+      text = list.filled([.questions: numberedList(of: request.sources.map(\.text))])
     }
     return prompt(text.preamble, request.images, text.rest, in: template)
   }
 
   /// Builds the teacher's prompt for the answers to several questions about one image.
   public func answers(to list: QuestionList, in template: ChatTemplate) -> Prompt {
-    let (preamble, rest) = answerList.filled([.questions: numberedList(of: list.questions)])
+    let (preamble, rest) = answerList.filled([
+      .questions: numberedList(of: list.questions.map(\.text))
+    ])
     return prompt(preamble, list.questions[0].images, rest, in: template)
   }
 
-  private func numberedList(of instructions: [Instruction]) -> String {
-    zip(1..., instructions).map { number, instruction in
-      "\(number). " + instruction.text.split(whereSeparator: \.isNewline).joined(separator: " ")
+  private func numberedList(of texts: [String]) -> String {
+    zip(1..., texts).map { number, text in
+      "\(number). " + text.split(whereSeparator: \.isNewline).joined(separator: " ")
     }.joined(separator: "\n")
   }
 

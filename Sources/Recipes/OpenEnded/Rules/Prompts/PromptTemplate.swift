@@ -14,6 +14,8 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   case augmentorList = "augmentor_list"
   /// The teacher's prompt for a numbered list of new instructions with their answers.
   case pairList = "pair_list"
+  /// The teacher's prompt for turns like a numbered list, with follow-ups and long answers.
+  case conversation
   /// The teacher's prompt for the answers to a numbered list of questions.
   case answerList = "answer_list"
   /// The teacher's prompt for one of the first instructions, in a run that has only images.
@@ -31,7 +33,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     switch self {
     case .judge, .preference: [.question, .firstAnswer, .secondAnswer]
     case .augmentor: [.question, .task]
-    case .augmentorList, .pairList, .answerList: [.questions]
+    case .augmentorList, .pairList, .conversation, .answerList: [.questions]
     case .system, .bootstrap, .captions, .tasks: []
     }
   }

@@ -121,10 +121,13 @@ public struct RequestBuilder: Sendable {
     judgment(of: answers, order: question.order, scores: scores, seed: seeds.judgeTrial(question))
   }
 
-  /// Asks the augmentor for an instruction like each source. The token limit applies to each.
+  /// Asks the augmentor for an instruction like each source. The token limit applies to each, and
+  /// a long answer adds that of the teacher.
   public func newInstructions(_ asked: AugmentorRequest, iteration: Int) -> GenerationRequest {
     var role = roles.augmentor
     role.sampling.maxTokens *= asked.sources.count
+    role.sampling.maxTokens +=
+      roles.teacher.sampling.maxTokens * (asked.turns?.count(where: \.isLong) ?? 0)
     let prompt = prompts.newInstructions(asked, in: role.template)
     let seed = seeds.newInstructions(asked.index, iteration: iteration)
     // As JSON, each pair would take a third more tokens.
