@@ -50,7 +50,7 @@ struct InstructionTeacher {
       try await FollowUps(run, inputs, examples).askForTraining(
         after: continued + singles, in: pools, iteration: iteration,
         limit: allowed.map { $0 - singles.count }, answer: storedAnswer)
-      if iteration == 1 { try await tellOfUncoveredImages(in: pools) }
+      if iteration == method.iterations { try await tellOfUncoveredImages(in: pools) }
     }
     guard let first: Int64 = try run.store.value(Fact.firstFollowUp(iteration: iteration)) else {
       return pools
