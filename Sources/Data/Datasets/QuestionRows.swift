@@ -4,7 +4,7 @@ import ComdMessages
 /// Iterates over the questions of a CSV file, or of a text file with one on each line.
 ///
 /// A table's columns mean what the fields of a JSON record do. Those whose name begins with
-/// `follow-up` have the user's further turns, from left to right. Blank cells and lines are skipped.
+/// `follow-up` have the user's further turns, from left to right. Blank cells are skipped.
 struct QuestionRows: IteratorProtocol {
   struct Row {
     var record: JSONValue

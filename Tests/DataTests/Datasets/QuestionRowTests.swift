@@ -27,7 +27,8 @@ struct QuestionRowTests {
   @Test("have an image, none or every one, and follow-ups in further columns")
   func table() throws {
     let text =
-      "\u{feff}Image;Question;Follow-up;notes;follow up 2\r\n*;Alt text, please;;;\r\n;Who?;Why?;x;Where?\r\na.jpg;What?;;;And?\r\n"
+      "\u{feff}Image;Question;Follow-up;notes;follow up 2\r\n*;Alt text, please;;;\r\n"
+      + ";Who?;Why?;x;Where?\r\na.jpg;What?;;;And?\r\n"
     let records = try read("a.CSV", text).map { try $0.get() }
     #expect(records.map(\.images) == [[], [], ["a.jpg"]])
     #expect(records.map(\.isForEveryImage) == [true, false, false])

@@ -22,7 +22,7 @@ struct InstructionPlan: Codable, Sendable {
   var firstPoolRequests = 0
   /// Nil if all of the user's instructions name their images and have their context.
   var examples: [UserExample]?
-  /// True if the teacher writes conversations instead of lists of short answers, and otherwise absent.
+  /// True if the teacher writes conversations instead of lists of short answers; otherwise nil.
   var writesConversations: Bool?
 
   var userExamples: UserExamples { UserExamples(examples ?? []) }
@@ -87,7 +87,8 @@ struct InstructionPlan: Codable, Sendable {
     return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
   }
 
-  /// The user's validation questions, and those that the run has added so far: their follow-ups, and the augmentor's questions.
+  /// The user's validation questions, and those that the run has added so far: their follow-ups,
+  /// and the augmentor's questions.
   func validationQuestions(in store: RunStore) throws -> [EvaluationQuestion] {
     let augmented: [EvaluationQuestion]? = try store.value(RunPhase.augmenting(0).name)
     return validation + (augmented ?? [])

@@ -72,7 +72,8 @@ struct InstructionTeacher {
     await run.show(
       .notice(
         "\(excerpt(example.text).debugDescription) is for every image, but has an answer for only "
-          + "\(covered) of \(images.count): a new run with a higher --max-teacher-requests covers more"
+          + "\(covered) of \(images.count): a new run with a higher --max-teacher-requests "
+          + "covers more"
       ))
   }
 

@@ -92,7 +92,7 @@ extension Preparation {
     imported.unusedImages = Array(unused.dropFirst(first.count))
   }
 
-  /// The examples' part of the validation set: its requests, and the images that are held out for it.
+  /// The examples' part of the validation set: its requests, and the images to hold out.
   private func validationSize(
     for examples: UserExamples, beside imported: ImportedPool, images: Int
   )

@@ -171,12 +171,15 @@ extension Preparation {
       log.warning(
         """
         none of the \(pool.count) instructions has an image, so the student is fine-tuned on text \
-        alone. Questions without an image are asked about those in \(settings.data.images) if it has \
-        any, the models can see them, and a JSON file has no answers
+        alone. Questions without an image are asked about those in \(settings.data.images) if it \
+        has any, the models can see them, and a JSON file has no answers
         """)
     } else if shown < pool.count {
       log.notice(
-        "\(pool.count - shown) of the training instructions have no image, so they are asked as text alone"
+        """
+        \(pool.count - shown) of the training instructions have no image, so they are asked \
+        as text alone
+        """
       )
     }
     if settings.reading.instructionsPerImage != nil,

@@ -64,8 +64,8 @@ extension UserExamples {
     }
   }
 
-  /// Whether the teacher is asked for conversations, and not for lists of short answers. It is if an
-  /// example names no image, or has a follow-up or a long answer.
+  /// Whether the teacher is asked for conversations, and not for lists of short answers. It is if
+  /// an example names no image, or has a follow-up or a long answer.
   public func callForConversations(in pool: [Instruction]) -> Bool {
     let forEvery = pool.filter(isForEveryImage).map(turns)
     // These have to be asked as they are, so each of them then takes a request.
