@@ -16,6 +16,9 @@ struct InstructionForecast {
   let firstInstructions: Int
   /// The requests that complete the first pool, if the teacher writes their answers too.
   private let firstPoolLists: [AugmentorRequest]
+  /// Otherwise, the examples that name no image are asked about further images.
+  private let dealt: [Instruction]
+  private let examples: UserExamples
 
   private static let tokensOfShortTurn = 25
 
@@ -34,6 +37,11 @@ struct InstructionForecast {
     var pools = Pools()
     pools.refresh(withNumbered: first)
     firstPoolLists = plan.firstPoolLists(settings.method, pools)
+    examples = plan.userExamples
+    dealt = settings.method.dealtInstructions(
+      examples, to: pools, fresh: plan.freshImages,
+      limit: firstPoolLists.isEmpty ? plan.firstPoolRequests : 0
+    ).map(\.instruction)
   }
 
   /// The instructions that are new in an iteration, and the requests that they take.
@@ -65,8 +73,10 @@ struct InstructionForecast {
   private func asked(_ instructions: [Instruction]) -> Addition {
     let groups = method.answerGroups(of: instructions.lazy.filter(settings.asksTeacher))
     let lists = groups.filter { $0.count > 1 }
+    let followUps = examples.followUpCount(of: instructions)
     return Addition(
-      instructions: instructions.count, answering: groups.count, lists: lists.count,
+      instructions: instructions.count + followUps, answering: groups.count + followUps,
+      lists: lists.count,
       listed: lists.joined().count)
   }
 
@@ -76,8 +86,15 @@ struct InstructionForecast {
     if lists.isEmpty {
       var single = method
       if method.writesAnswers { single = method.withoutAnswerLists }
-      let most = single.newInstructionsMax(pool: first.count, images: images)
-      return written(min(most, single.newInstructions(forRequests: plan.firstPoolRequests)), single)
+      let turns = dealt.count + examples.followUpCount(of: dealt)
+      let hasSources = !first.allSatisfy(examples.isForEveryImage)
+      let most =
+        hasSources ? single.newInstructionsMax(pool: first.count + dealt.count, images: images) : 0
+      let affordable = single.newInstructions(forRequests: plan.firstPoolRequests - turns)
+      var addition = written(min(most, affordable), single)
+      addition.instructions += turns
+      addition.answering += turns
+      return addition
     }
     let instructions = firstPoolLists.map(\.sources.count).reduce(0, +)
     let listed = lists.map(\.sources.count).reduce(0, +)
@@ -102,8 +119,14 @@ struct InstructionForecast {
       let iterations = selected.answering > 0 ? max(0, method.iterations - 1) : 0
       return Array(repeating: selected, count: iterations)
     }
-    let writesAnswers = method.writesAnswers && first.contains(where: \.suitsAnswerList)
+    let writesConversations = plan.writesConversations == true
+    let writesAnswers =
+      method.writesAnswers && (writesConversations || first.contains(where: \.suitsAnswerList))
     var method = writesAnswers ? method : method.withoutAnswerLists
+    // Long answers leave room for fewer turns.
+    if writesConversations, added.lists > 0 {
+      method.answersPerRequest = max(2, added.listed / added.lists)
+    }
     method.maxTeacherRequests = plan.requests?.total
     // The paper's rule has no minimum, so assume one variant of each first instruction.
     if method.minNewInstructions == 0, plan.requests == nil { method.minNewInstructions = nil }
@@ -111,7 +134,7 @@ struct InstructionForecast {
     let added = added
     let firstRequests = given.answering + added.answering + (writesAnswers ? added.writing : 0)
     let counts = method.laterInstructions(
-      after: first.count + added.instructions, requests: writesAnswers ? firstRequests : nil,
+      after: given.instructions + added.instructions, requests: writesAnswers ? firstRequests : nil,
       images: images)
     return counts.map { written($0, method) }
   }
@@ -119,14 +142,15 @@ struct InstructionForecast {
   /// The size of the cache pool in each iteration.
   private var totals: [Int] {
     if method.iterations == 0 { return [] }
-    return later.reduce(into: [first.count + added.instructions]) { totals, addition in
+    return later.reduce(into: [given.instructions + added.instructions]) { totals, addition in
       totals.append(totals[totals.count - 1] + addition.instructions)
     }
   }
 
   /// What the lists of answers take; nil if the run has none. A token is about four bytes of text.
   var lists: AnswerListForecast? {
-    let suitable = first.filter(\.suitsAnswerList)
+    let writesConversations = plan.writesConversations == true
+    let suitable = writesConversations ? first : first.filter(\.suitsAnswerList)
     let given = given
     let written = [added] + later
     let pairs = written.map(\.listed).reduce(0, +)
@@ -139,10 +163,19 @@ struct InstructionForecast {
     let answer = 3
     let items = given.listed + pairs
     let writtenQuestions = written.filter { $0.writing > 0 }.map(\.listed).reduce(0, +)
-    return AnswerListForecast(
+    var forecast = AnswerListForecast(
       lists: given.lists + pairLists, answers: items,
       promptTokens: (given.lists + pairLists) * wording + items * (number + questionTokens),
       replyTokens: items * (number + answer) + writtenQuestions * questionTokens)
+    if writesConversations {
+      // What a conversation adds: to the wording, as JSON around a sentence, and for a paragraph.
+      let (longerWording, sentence, paragraph) = (110, 25, 80)
+      let turns = firstPoolLists.compactMap(\.turns).joined()
+      let long = pairs * turns.count(where: \.isLong) / max(1, turns.count)
+      forecast.promptTokens += pairLists * longerWording
+      forecast.replyTokens += pairs * sentence + long * paragraph
+    }
+    return forecast
   }
 
   /// The instructions of an iteration's random share, on which the student competes.
@@ -162,7 +195,8 @@ struct InstructionForecast {
   }
 
   private var validationCount: Int {
-    plan.validation.count + plan.validationImages.count * method.instructionsPerRequest
+    plan.validation.count + plan.validationFollowUps + plan.validationImages.count
+      * method.instructionsPerRequest
   }
 
   /// The most requests to each model. Unlike `phases`, they assume that every answer is long enough
@@ -193,11 +227,13 @@ struct InstructionForecast {
 
     // The instructions about one image form one sample, in which they share its tokens.
     let images = Set(first.lazy.flatMap(\.images) + firstPoolLists.flatMap(\.images)).count
-    let shown = first.count + (firstPoolLists.isEmpty ? 0 : added.instructions)
+    let shown = given.instructions + (firstPoolLists.isEmpty ? 0 : added.instructions)
     let perImage = images > 0 ? min(method.turnsMax, max(1, shown / images)) : 1
     var shape = SampleShape.typical
-    // Lists have only short answers.
-    if added.lists > 0 { shape.textTokens = Self.tokensOfShortTurn }
+    // Lists have only short answers, unlike conversations.
+    if added.lists > 0, plan.writesConversations != true {
+      shape.textTokens = Self.tokensOfShortTurn
+    }
     shape.textTokens *= perImage
     let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: shape)
     /// The student's time for these numbers of instructions.

@@ -87,8 +87,8 @@ public struct SettingsTable: Sendable {
     for: [.instructions], default: .instructionsFile,
     flag: SettingFlag("instructions", "file", in: .instructions), pin: .fileName,
     help: """
-      Example questions, as a JSON Lines file with the fields `image` and `question`, or in \
-      another format of docs/data.md, such as LLaVA's.
+      Example questions, as a text file with one on each line, as CSV or JSON Lines with the \
+      fields `image` and `question`, or in another format of docs/data.md, such as LLaVA's.
       """)
   public let instructionsPerImage = Setting(
     "data.instructions_per_image", .integer(BootstrapPlan.perImageRange),
@@ -132,9 +132,9 @@ public struct SettingsTable: Sendable {
     "prompts", .path, in: .prompts, for: [.instructions], pin: .fileName,
     help: """
       A folder of files that override the built-in prompts: judge.txt, preference.txt, \
-      augmentor.txt, augmentor_list.txt, pair_list.txt, answer_list.txt, bootstrap.txt, \
-      system.txt, captions.txt, tasks.txt. In the first seven, {image} marks the image's position. \
-      Put static text first: it is served from the prefix cache.
+      augmentor.txt, augmentor_list.txt, pair_list.txt, conversation.txt, answer_list.txt, \
+      bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first eight, {image} marks the \
+      image's position. Put static text first: it is served from the prefix cache.
       """)
   public let benchmarks = Setting(
     "evaluate", ValueType.benchmark.list(allowed: "a list of mappings"), in: .member(\.evaluate),
