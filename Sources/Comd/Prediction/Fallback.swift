@@ -309,16 +309,17 @@ extension Ledger {
 }
 
 extension LedgerBackend {
-  /// Says how many answers were reused, and what the teacher's endpoint has cost.
-  func reportCost(at price: TokenPrice?, _ reporter: Reporter) {
+  /// Says how many answers were reused, and what the endpoint has cost.
+  func reportCost(of role: ModelRole = .teacher, at price: TokenPrice?, _ reporter: Reporter) {
+    let name = role.rawValue
     if hits > 0 {
       reporter.info(
-        "\(hits) of the teacher's answers were in \(ledger.path) already; to ask again, delete it")
+        "\(hits) of the \(name)'s answers were in \(ledger.path) already; to ask again, delete it")
     }
-    guard let usage = try? ledger.totals()[.teacher]?.usage else { return }
+    guard let usage = try? ledger.totals()[role]?.usage else { return }
     let tokens = grouped(usage.promptTokens + usage.replyTokens)
     let cost = price?.cost(of: usage).map { String(format: ", which cost %.2f", $0) } ?? ""
     reporter.info(
-      "over all reruns, the teacher got \(usage.requests) requests with \(tokens) tokens\(cost)")
+      "over all reruns, the \(name) got \(usage.requests) requests with \(tokens) tokens\(cost)")
   }
 }

@@ -42,12 +42,15 @@ package struct Budget: Sendable {
     spareRequests = settings.spareRequests
   }
 
-  /// The budget of a teacher that predicts.
-  package init(_ ledger: Ledger, amount: Double?, price: TokenPrice?, requestsMax: Int?) {
+  /// The budget of one model, outside of a run.
+  package init(
+    _ ledger: Ledger, for role: ModelRole = .teacher, amount: Double?, price: TokenPrice?,
+    requestsMax: Int?
+  ) {
     self.ledger = ledger
     self.amount = amount
-    requests = (requestsMax, [.teacher])
-    prices = price.map { [.teacher: $0] } ?? [:]
+    requests = (requestsMax, [role])
+    prices = price.map { [role: $0] } ?? [:]
   }
 
   /// - Throws: `KeyError` if the URL or the API key cannot be read.

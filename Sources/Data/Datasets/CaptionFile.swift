@@ -35,7 +35,7 @@ public struct CaptionFile: Sequence, IteratorProtocol {
 
   private var source: Source
   /// COCO refers to images by number; a list before the captions has their file names.
-  private var cocoNames: [String: String] = [:]
+  private(set) var cocoNames: [String: String] = [:]
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
   public init(_ file: String, encoding: TextEncoding = .utf8) {

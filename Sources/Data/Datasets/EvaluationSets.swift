@@ -4,15 +4,26 @@ import Foundation
 
 /// The ground truth that an answer is compared with.
 public enum ExpectedAnswer: Hashable, Sendable {
-  /// An answer with which a reply has to agree, in any words.
-  case exact(String)
+  /// Answers with one of which a reply has to agree, in any words.
+  case exact([String])
   /// Multiple choice: the correct letter, and all choices starting from A.
   case choice(letter: String, choices: [String])
   case yesNo(Bool)
   /// A benchmark's reference answers, with its metric.
   case answers([String], AnswerMetric)
-  /// Another model's answer, compared by ROUGE-L.
-  case like(String)
+  /// Captions, or another model's answer. A reply is more or less similar to them, and neither
+  /// correct nor incorrect.
+  case like([String])
+
+  /// The answers in free text, for similarity and for a judge. Choices, a yes or no, and the
+  /// answers of a benchmark with a metric of its own have none.
+  public var references: [String] {
+    switch self {
+    case .exact(let texts), .like(let texts): texts
+    case .answers(let texts, let metric): metric == .anyNear ? texts : []
+    case .choice, .yesNo: []
+    }
+  }
 }
 
 /// One question of an evaluation set.
@@ -78,9 +89,25 @@ extension EvaluationFormat {
     } else if fileExtension(name) == "tsv" {
       self = .table
     } else {
-      var records = JSONRecords(BufferedFile(path), expected: "")
-      let question = (try? records.next()?.get().value.text("question")) ?? ""
+      self.init(ofRecordsIn: path)
+    }
+  }
+
+  private init(ofRecordsIn file: String) {
+    var bytes = BufferedFile(file)
+    guard bytes.isJSON() else {
+      var questions = questionRows(in: bytes)
+      var captions = CaptionFile(file)
+      let hasQuestions = (try? questions.next()?.get()) != nil
+      self = !hasQuestions && (try? captions.next()?.get()) != nil ? .captions : .exactMatch
+      return
+    }
+    var records = JSONRecords(bytes, expected: "")
+    let first = try? records.next()?.get().value
+    if let question = first?["question"]?.text {
       self = question.contains("\nA. ") ? .scienceQA : .exactMatch
+    } else {
+      self = first?["caption"] == nil ? .exactMatch : .captions
     }
   }
 }
@@ -101,26 +128,10 @@ public func readEvaluation(
     case .llavaTest: try readLLaVATest(at: path)
     case .exactMatch, .shapes: try readExactMatch(at: path)
     case .table: try readBenchmarkTable(at: path)
+    case .captions: try readCaptions(at: path)
     }
   if let images { set.imageFolder = images }
   return set
-}
-
-/// JSON Lines (or an array) of `{"image", "question", "answer",
-/// "category"}`; `image`, `category` and `id` are optional.
-public func readExactMatch(at file: String) throws(DataProblem) -> EvaluationSet {
-  EvaluationSet(
-    imageFolder: folder(of: file),
-    items: try readItems(file) { record, number throws(DataProblem.Kind) in
-      let question = questionText(try record.text("question"))
-      guard !question.isEmpty else { throw .emptyQuestion(turn: 1) }
-      let answer = try record.text("answer")
-      guard !trimmed(answer).isEmpty else { throw .missing("answer") }
-      return EvaluationItem(
-        name: record["id"]?.name ?? String(number), image: try record.image(in: ["image"]),
-        question: question, expected: .exact(answer),
-        categories: record["category"]?.text.map { [$0] } ?? [])
-    })
 }
 
 /// LLaVA's test set: `qa90_questions.jsonl`, and as references GPT-4's answers in
@@ -148,34 +159,9 @@ public func readLLaVATest(at path: String) throws(DataProblem) -> EvaluationSet 
       return EvaluationItem(
         name: name, image: try record.image(in: ["image"]),
         question: questionText(try record.text("text")),
-        expected: .like(reference), categories: [columns[category] ?? category])
+        expected: .like([reference]), categories: [columns[category] ?? category])
     }, notes: ["ROUGE-L against GPT-4's answers is not comparable with published scores by a judge"]
   )
-}
-
-/// Reads a model's answers to an evaluation set, by the names of their questions.
-///
-/// - Throws: the first problem found, with file and record.
-public func readAnswers(_ file: String) throws(DataProblem) -> [String: String] {
-  var answers: [String: String] = [:]
-  let expected = #"JSON Lines such as {"id": "1", "answer": "3"}"#
-  for next in JSONRecords(BufferedFile(file), expected: expected) {
-    try next.read { numbered throws(DataProblem.Kind) in
-      let record = numbered.value
-      guard let id = ["id", "question_id"].first(where: { record[$0] != nil }),
-        let field = ["answer", "text"].first(where: { record[$0] != nil })
-      else { throw .missing("id (or question_id) or answer (or text)") }
-      var name = try record.text(id)
-      // pandas writes a whole number as `7.0`.
-      if case .literal? = record[id], name.hasSuffix(".0") { name.removeLast(2) }
-      let answer = try record.text(field)
-      let earlier = answers.updateValue(answer, forKey: name)
-      guard earlier == nil || earlier == answer else {
-        throw .unexpected("second, different answer to question \(name)", "only one")
-      }
-    }.get()
-  }
-  return answers
 }
 
 /// Converts each record to an item, skipping those that map to nil; throws at the first problem.

@@ -8,4 +8,6 @@ public enum EvaluationFormat: String, Hashable, Sendable, CaseIterable {
   case exactMatch = "exact-match"
   /// VLMEvalKit's TSV format.
   case table
+  /// Images with their captions, as `CaptionFile` reads them.
+  case captions
 }

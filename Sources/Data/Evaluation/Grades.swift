@@ -6,7 +6,7 @@ public enum Grade: Hashable, Sendable {
   case credit(Double)
   /// The reply has no answer in the requested format: it is incorrect, and counted separately.
   case unreadable
-  /// Only a reader could grade the reply: it gets no credit, and is counted separately.
+  /// Only a reader could grade the reply: it is neither correct nor incorrect.
   case undecided
 
   /// - Parameter answer: as extracted from a reply; nil if there is none.
@@ -21,18 +21,31 @@ public enum Grade: Hashable, Sendable {
 /// - Parameter question: decides what the answer in a sentence is: see `ReferenceAnswer`.
 public func grade(_ reply: String, for expected: ExpectedAnswer, question: String = "") -> Grade {
   switch expected {
-  case .exact(let text):
-    switch ReferenceAnswer(text, to: question).match(withoutReasoning(reply) ?? "") {
-    case .same: .credit(1)
-    case .different: .credit(0)
-    case .undecided: .undecided
-    }
+  case .exact(let texts):
+    agreement(of: reply, with: texts.map { ReferenceAnswer($0, to: question) })
   case .choice(let letter, let choices):
     Grade(chosenLetter(in: answerText(of: reply), choices: choices), expected: letter)
   case .yesNo(let isYes): Grade(saysYes(answerText(of: reply)), expected: isYes)
+  case .answers(let texts, .anyNear): nearGrade(reply, texts, question: question)
   case .answers(let references, let metric): .credit(credit(reply, references, by: metric))
-  case .like(let other): .credit(similarity(of: reply, to: other))
+  case .like: .undecided
   }
+}
+
+/// A reply is correct if it agrees with one reference, and incorrect if it differs from all.
+private func agreement(of reply: String, with references: [ReferenceAnswer]) -> Grade {
+  let answer = withoutReasoning(reply) ?? ""
+  let matches = references.map { $0.match(answer) }
+  return matches.contains(.same)
+    ? .credit(1) : matches.contains(.undecided) ? .undecided : .credit(0)
+}
+
+/// The grade for a table without a metric of its own. Another wording of a sentence is no error.
+private func nearGrade(_ reply: String, _ texts: [String], question: String) -> Grade {
+  let value = credit(reply, texts, by: .anyNear)
+  if value > 0 { return .credit(value) }
+  return agreement(
+    of: reply, with: texts.map { ReferenceAnswer($0, to: question) }.filter { !$0.isShort })
 }
 
 /// Whether a reply to a yes-or-no question says yes; nil if it says neither or both.

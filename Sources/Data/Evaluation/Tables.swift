@@ -25,7 +25,7 @@ public func paperColumns(of form: EvaluationFormat) -> [String]? {
   case .scienceQA: ["NAT", "SOC", "LAN", "TXT", "IMG", "NO", "G1-6", "G7-12"]
   case .seedBench: seedBenchColumns
   case .llavaTest: ["Con", "CR", "DD"]
-  case .exactMatch, .shapes, .table: nil
+  case .exactMatch, .shapes, .table, .captions: nil
   }
 }
 

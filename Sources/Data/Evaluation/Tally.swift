@@ -7,11 +7,24 @@ public struct Tally: Sendable {
   public struct Part: Hashable, Sendable {
     public var items = 0
     public var credit = 0.0
-    public var accuracy: Double { items == 0 ? 0 : credit / Double(items) }
+    /// Those of the items whose replies only a reader could grade.
+    public var undecided = 0
 
-    fileprivate mutating func add(_ credit: Double, times: Int = 1) {
+    /// The accuracy of the measured replies. It is nil if they are fewer than half, because they
+    /// are no random sample: rules measure the replies that are plainly right or plainly wrong.
+    public var accuracy: Double? {
+      items > 0 && 2 * undecided <= items ? credit / Double(items - undecided) : nil
+    }
+
+    /// The accuracy of all replies if every undecided one is incorrect, and if every one is correct.
+    public var bounds: ClosedRange<Double> {
+      items == 0 ? 0...1 : credit / Double(items)...(credit + Double(undecided)) / Double(items)
+    }
+
+    /// - Parameter credit: nil for an undecided reply.
+    fileprivate mutating func add(_ credit: Double?, times: Int = 1) {
       items += times
-      self.credit += Double(times) * credit
+      if let credit { self.credit += Double(times) * credit } else { undecided += times }
     }
   }
 
@@ -23,11 +36,9 @@ public struct Tally: Sendable {
   public private(set) var rows = Part()
   /// Indices of the items whose replies could not be parsed.
   public private(set) var unreadable: [Int] = []
-  /// The number of replies that only a reader could grade. They count as incorrect.
-  public private(set) var undecided = 0
   /// The number of replies in which only `grade` found an answer.
   public private(set) var recovered = 0
-  /// The credit of each item; nil for a rotation.
+  /// The credit of each item; nil for a rotation, and for an undecided reply.
   public private(set) var credits: [Double?] = []
   /// `Estimate.Observation.group` of each item.
   private let groups: [Int?]
@@ -38,15 +49,20 @@ public struct Tally: Sendable {
     precondition(replies.count == items.count, "\(items.count) replies expected, \(replies.count)")
     groups = ComdData.groups(ofImages: items.map(\.images))
     weights = items.map(\.weight)
-    var strict: [Double] = []
+    var strict: [Double?] = []
     for (place, (item, reply)) in zip(items, replies).enumerated() {
       let matched = matchedGrade(reply ?? "", item.expected)
       let found =
         matched.flatMap { $0 == .unreadable ? nil : $0 }
         ?? grade(reply ?? "", for: item.expected, question: item.question)
-      let credit = if reply != nil, case .credit(let value) = found { value } else { 0.0 }
+      let credit: Double? =
+        switch found {
+        case _ where reply == nil: 0
+        case .unreadable: 0
+        case .credit(let value): value
+        case .undecided: nil
+        }
       if found == .unreadable { unreadable.append(place) }
-      if found == .undecided { undecided += 1 }
       let isRecovered = matched == .unreadable && found != .unreadable
       recovered += isRecovered ? 1 : 0
       credits.append(credit)
@@ -55,17 +71,19 @@ public struct Tally: Sendable {
     }
     // If a question was skipped, the first of its rotations stands for it.
     var firsts = Dictionary(zip(items.map(\.name), items.indices)) { first, _ in first }
+    var repetitions: Set<Int> = []
     for (place, item) in items.enumerated() {
       guard let name = item.rotationOf else { continue }
       let first = firsts[name] ?? place
       firsts[name] = first
       if first == place { continue }
       credits[first] = min(credits[first] ?? 0, credits[place] ?? 0)
-      strict[first] = min(strict[first], strict[place])
+      strict[first] = min(strict[first] ?? 0, strict[place] ?? 0)
       credits[place] = nil
+      repetitions.insert(place)
     }
-    for (place, item) in items.enumerated() {
-      guard let credit = credits[place] else { continue }
+    for (place, item) in items.enumerated() where !repetitions.contains(place) {
+      let credit = credits[place]
       all.add(credit, times: item.weight)
       exactMatching.add(strict[place], times: item.weight)
       for name in Set(item.categories) { categories[name, default: Part()].add(credit) }
@@ -73,14 +91,15 @@ public struct Tally: Sendable {
   }
 
   /// The accuracy with its 95 % interval, in which the questions about one image are related; nil
-  /// without questions.
+  /// if `all` has none.
   public var accuracy: Estimate? {
-    let observations = observations(credits)
-    return observations.isEmpty ? nil : Estimate(ofCredits: observations)
+    all.accuracy == nil ? nil : Estimate(ofCredits: observations(credits))
   }
 
-  /// The accuracy minus that of other replies to the same questions; nil without questions.
+  /// The accuracy minus that of other replies, on the questions where both are measured; nil if
+  /// either has no accuracy.
   public func gain(over other: Tally) -> Estimate? {
+    if all.accuracy == nil || other.all.accuracy == nil { return nil }
     let changes = zip(credits, other.credits).map { own, base in
       own.flatMap { own in base.map { own - $0 } }
     }

@@ -276,7 +276,7 @@ public struct EvaluationSettings: Hashable, Sendable {
       switch name {
       case .scienceQA: 0.5
       case .seedBench: 0.1
-      case .llavaTest, .shapes, .exactMatch, .table: 0
+      case .llavaTest, .shapes, .exactMatch, .table, .captions: 0
       }
   }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Comd
 import ComdData
 import ComdMessages
+import ComdSharedSteps
 import Foundation
 
 struct Evaluate: AsyncParsableCommand {
@@ -9,19 +10,26 @@ struct Evaluate: AsyncParsableCommand {
     commandName: "eval",
     abstract: "Evaluate models on a benchmark.",
     discussion: """
-      Supported formats: VLMEvalKit tables (.tsv), ScienceQA, SEED-Bench, LLaVA's test set, and \
-      JSON Lines with question and answer fields. Prompts and metrics are VLMEvalKit's, selected \
-      by the model family and the table's file name; the output lists any difference. \
+      Supported formats: VLMEvalKit tables (.tsv), ScienceQA, SEED-Bench, LLaVA's test set, JSON \
+      Lines or CSV with question and answer fields, and captions (COCO's, or CSV with the header \
+      image,caption). For published benchmarks, prompts and metrics are VLMEvalKit's, \
+      selected by the model family and the table's file name; the output lists any difference. \
       Multiple-choice questions are scored twice: by the letter in the generated reply, and by \
       the most likely letter. Each answer is saved as soon as it arrives; after an \
       interruption, rerun the same command to resume.
 
-      --predictions scores existing answers: JSON Lines with id (or question_id) and answer (or \
-      text). To evaluate during a run, list benchmarks under `evaluate` in its config file.
+      Sentences get CIDEr and ROUGE-L, which measure their similarity to one or more references. \
+      --judge has a model score each reply beside the first reference, in both orders: two \
+      requests for each reply, after about 50 that test the judge. Judgments are saved like answers.
+
+      --predictions scores existing answers: JSON Lines with id (or question_id, image_id, image) \
+      and answer (or text, caption). To evaluate during a run, list benchmarks under `evaluate` \
+      in its config file.
 
       Example:
         comd eval MMStar.tsv --model runs/first/student --model models/teacher
         comd eval data/scienceqa --predictions answers.jsonl
+        comd eval captions.csv --model runs/first/student --judge http://gpu-box:8000/v1
       """)
 
   @Argument(
@@ -32,6 +40,12 @@ struct Evaluate: AsyncParsableCommand {
   var questions: String
   @Option(help: "The benchmark's file or folder, if its format cannot be inferred from the name.")
   var data: String?
+  @Option(
+    help: ArgumentHelp(
+      "The folder of the images (default: that of the benchmark's file).", valueName: "folder"))
+  var images: String?
+  @Option(help: "For captions, what is asked about every image (default: \(defaultCaptionPrompt))")
+  var prompt: String?
   @Option(help: "A model to evaluate. Repeat the option to compare other models with the first.")
   var model: [String] = []
   @Option(help: "A file of existing answers to score.")
@@ -46,7 +60,7 @@ struct Evaluate: AsyncParsableCommand {
   var systemPrompt = ""
   @Option(name: .customLong("chat-template"), help: "The chat template (default: the model's own).")
   var conversation: String?
-  @Option(help: "The folder in which answers are saved.")
+  @Option(help: "The folder in which answers and judgments are saved.")
   var answers = "."
   @Option(
     help: ArgumentHelp(
@@ -54,6 +68,7 @@ struct Evaluate: AsyncParsableCommand {
       discussion: "Models with the same vision tower, such as students, encode each image once.",
       valueName: "folder"))
   var features: String?
+  @OptionGroup(title: "Judge") var judging: JudgeOptions
   @OptionGroup var computing: InferenceFlags
   @OptionGroup var facts: FactOptions
 
@@ -62,6 +77,7 @@ struct Evaluate: AsyncParsableCommand {
     try require("--max-new-tokens", maxTokens, in: 1...100_000)
     for model in model { try requireModel("--model", model) }
     try requireFile("--predictions", predictions)
+    try requireFile("--images", images)
     if let data {
       try requireFile("--data", data)
       if EvaluationFormat(rawValue: questions) == nil {
@@ -75,17 +91,28 @@ struct Evaluate: AsyncParsableCommand {
     }
   }
 
+  private var path: String { data ?? questions }
+
   func run() async throws {
-    let path = data ?? questions
     let form = data == nil ? EvaluationFormat(of: path) : EvaluationFormat(rawValue: questions)
     guard let form else { return }
-    var set = try readEvaluation(form, at: path)
-    set.items = set.places(limit: limit).map { set.items[$0] }
+    let whole = try read(form)
+    let places = whole.places(limit: limit)
+    var set = whole
+    set.items = places.map { whole.items[$0] }
     if set.items.isEmpty { throw ComdError.failed("\(path) has no questions") }
-    var rows = try predictions.map { [try scored(set.items, $0)] } ?? []
-    for (model, name) in zip(model, distinctNames(ofModels: model)) {
-      rows += try await ask(model, named: name, set, path)
+    if judging.judge != nil, set.items.allSatisfy(\.expected.references.isEmpty) {
+      throw ComdError.invalidInput(
+        "--judge reads answers in free text, but \(path) has choices or a metric of its own: omit "
+          + "--judge")
     }
+    if !model.isEmpty || judging.judge != nil { try requireImages(of: set) }
+    let judge = try judging.make()
+    var rows = try predictions.map { [try scored($0, at: places, of: whole)] } ?? []
+    for (model, name) in zip(model, distinctNames(ofModels: model)) {
+      rows += try await ask(model, named: name, set)
+    }
+    if let judge { try await addScores(of: judge, to: &rows, set, testedOn: whole.items) }
     if facts.json {
       let name = form.rawValue
       for row in rows { try printJSON(EvaluationFacts(row, set, name: name, questions: path)) }
@@ -94,26 +121,81 @@ struct Evaluate: AsyncParsableCommand {
     }
   }
 
-  private func scored(_ items: [EvaluationItem], _ file: String) throws -> ScoredAnswers {
+  private func read(_ form: EvaluationFormat) throws -> ComdData.EvaluationSet {
+    var set = try readEvaluation(form, at: path, images: images)
+    guard let prompt else { return set }
+    guard form == .captions else {
+      throw ComdError.invalidInput("--prompt is for captions, but \(path) has questions: omit it")
+    }
+    if trimmed(prompt).isEmpty { throw ComdError.invalidInput("--prompt is empty") }
+    for index in set.items.indices { set.items[index].question = prompt }
+    return set
+  }
+
+  /// Throws if no question has its image, because every score would then be 0.
+  private func requireImages(of set: ComdData.EvaluationSet) throws {
+    let folder = ImageFolder(set.imageFolder, roots: ["/"])
+    let hasNone = set.items.allSatisfy { item in
+      item.images.contains { !$0.hasPrefix("data:") && (try? folder.file($0)) == nil }
+    }
+    guard hasNone, let first = set.items.first?.images.first else { return }
+    throw ComdError.invalidInput(
+      "the images of \(path), such as \(shortened(first)), are not in \(folder.path): pass their "
+        + "folder as --images")
+  }
+
+  /// A file in the folder of answers, which is named after the benchmark and the model.
+  private func file(_ content: String, of model: String? = nil) -> String {
+    let kind = URL(filePath: path).deletingPathExtension().lastPathComponent
+    let suffix = model.map { "-" + $0.replacing("/", with: "-") } ?? ""
+    return "\(answers)/\(kind)\(suffix).\(content).jsonl"
+  }
+
+  private func scored(_ file: String, at places: [Int], of set: ComdData.EvaluationSet) throws
+    -> ScoredAnswers
+  {
     let known = try readAnswers(file)
-    let replies = items.map { known[$0.name] }
-    let missing = replies.count { $0 == nil }
+    let all = set.keys(in: known)
+    let keys = places.map { all[$0] }
+    let missing = keys.count { $0 == nil }
     if missing > 0 { log("comd: \(missing) questions have no prediction and count as wrong") }
-    let unused = Set(known.keys).subtracting(items.map(\.name)).sorted()
+    let unused = Set(known.keys).subtracting(keys.compactMap(\.self)).sorted()
     if let first = unused.first {
       log("comd: \(unused.count) predictions are for no scored question, such as \(first)")
     }
-    return ScoredAnswers(model: method, source: .reply, replies, to: items)
+    return ScoredAnswers(
+      model: method, source: .reply, keys.map { $0.flatMap { known[$0] } },
+      to: places.map { set.items[$0] })
   }
 
-  private func ask(
-    _ path: String, named name: String, _ set: ComdData.EvaluationSet, _ questions: String
-  ) async throws -> [ScoredAnswers] {
-    let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
+  /// - Parameter all: the questions without `--limit`, so that another limit needs no other test.
+  private func addScores(
+    of named: NamedJudge, to rows: inout [ScoredAnswers], _ set: ComdData.EvaluationSet,
+    testedOn all: [EvaluationItem]
+  ) async throws {
+    let judge = try EvaluationJudge(
+      named, of: model, images: set.imageFolder, maxTokens: maxTokens, ledger: file("judgments"),
+      computing.options, terminal)
+    let trial = try await judge.test(on: all)
+    if !trial.isPassed, let note = trial.note { terminal.warning(note) }
+    for (index, row) in rows.enumerated() where row.source == .reply {
+      let scores = try await judge.judge(
+        row.replies, of: row.model, to: set.items, after: trial,
+        file: file("judgments", of: row.model))
+      let result = JudgeResult(judge: named.name, trial: trial, scores: scores)
+      rows[index].judged = result
+      rows[index].notes += result.notes
+    }
+    await judge.reportCost()
+  }
+
+  private func ask(_ path: String, named name: String, _ set: ComdData.EvaluationSet) async throws
+    -> [ScoredAnswers]
+  {
     let model = try EvaluatedModel(
       path, beside: self.model, template: conversation, features: features, computing.options,
       terminal)
-    let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
+    let file = file("answers", of: name)
     let given = try await model.answer(
       set, as: name, system: systemPrompt, maxTokens: maxTokens, to: file)
     log("comd: all answers: \(file)")

@@ -19,6 +19,9 @@ struct ScoredAnswers {
   var replies: [String?]
   var tally: Tally
   var yesNo: YesNoScores?
+  /// Nil unless there are replies, and references in free text.
+  var similarity: SimilarityScores?
+  var judged: JudgeResult?
   /// The score by MME's own rule. It is nil for other benchmarks.
   var mmeScore: Double?
   /// The first question as the model was asked it; nil for existing predictions.
@@ -34,15 +37,18 @@ struct ScoredAnswers {
     self.replies = replies
     tally = Tally(replies, to: items)
     yesNo = YesNoScores(replies, to: items)
+    if source == .reply { similarity = SimilarityScores(replies, to: items) }
     if tally.recovered > 0 {
       notes.append(
         "comd's parser read \(tally.recovered) replies that VLMEvalKit would pass to a judge "
           + "model; without either, the accuracy is \(percent(tally.exactMatching.accuracy))")
     }
-    if tally.undecided > 0 {
+    if tally.all.undecided > 0, items.haveCorrectAnswers {
       notes.append(
-        "\(tally.undecided) of the replies could not be measured. They count as incorrect, "
-          + "because only a reader could tell whether they agree with the answer")
+        "\(tally.all.undecided) of \(tally.all.items) replies are unmeasured, because only a "
+          + "reader could tell whether they agree with the reference. "
+          + (tally.all.accuracy == nil
+            ? "The others are too few for an accuracy" : "The accuracy is that of the others"))
     }
     if items.contains(where: { $0.rotationOf != nil }) {
       notes.append(
@@ -56,6 +62,18 @@ struct ScoredAnswers {
   }
 }
 
+extension [EvaluationItem] {
+  /// False for captions, to which a reply is only more or less similar.
+  fileprivate var haveCorrectAnswers: Bool {
+    contains { if case .like = $0.expected { false } else { true } }
+  }
+}
+
+/// What qualifies the scores of all models, as sentences for the user.
+private func commonNotes(_ rows: [ScoredAnswers], _ set: ComdData.EvaluationSet) -> [String] {
+  set.notes + [rows.first?.judged?.trial.note].compactMap(\.self)
+}
+
 /// Scores as JSON; fractions range from 0 to 1.
 struct EvaluationFacts: Encodable {
   var version = comdVersion
@@ -66,11 +84,14 @@ struct EvaluationFacts: Encodable {
   var scoredBy: ScoredAnswers.Source
   var items: Int
   var correct: Double
-  var accuracy: Double
+  /// Of the measured replies; null if they are fewer than half.
+  var accuracy: Nullable
   /// The 95 % interval of the accuracy.
   var interval: [Double]
+  /// The accuracy of all replies if every undecided one is incorrect, and if every one is correct.
+  var accuracyBounds: [Double]
   var unreadable: Int
-  /// The replies that only a reader could grade, which count as incorrect.
+  /// The replies that only a reader could grade, which count neither as correct nor as incorrect.
   var undecided: Int
   var byCategory: [String: Double]
   var f1: Double?
@@ -79,27 +100,32 @@ struct EvaluationFacts: Encodable {
   var mmeScore: Double?
   var metric: String
   /// The accuracy under VLMEvalKit's `exact_matching` policy.
-  var exactMatching: Double
+  var exactMatching: Nullable
+  var similarity: SimilarityFacts?
+  var judge: JudgeFacts?
   var truncated: Int
   var notes: [String]
 
   init(_ row: ScoredAnswers, _ set: ComdData.EvaluationSet, name: String, questions: String) {
     mmeScore = row.mmeScore
     metric = metricName(of: set.items)
-    exactMatching = row.tally.exactMatching.accuracy
+    exactMatching = Nullable(row.tally.exactMatching.accuracy)
+    similarity = row.similarity.map { SimilarityFacts($0, set.items) }
+    judge = row.judged.map { JudgeFacts($0, set.items) }
     truncated = row.truncated
-    notes = set.notes + row.notes
+    notes = commonNotes([row], set) + row.notes
     self.name = name
     self.questions = questions
     model = row.model
     scoredBy = row.source
     items = row.tally.all.items
     correct = row.tally.all.credit
-    accuracy = row.tally.all.accuracy
-    interval = row.tally.accuracy.map { [$0.lower, $0.upper] } ?? []
-    undecided = row.tally.undecided
+    accuracy = Nullable(row.tally.all.accuracy)
+    interval = ends(of: row.tally.accuracy)
+    accuracyBounds = [row.tally.all.bounds.lowerBound, row.tally.all.bounds.upperBound]
+    undecided = row.tally.all.undecided
     unreadable = row.tally.unreadable.count
-    byCategory = row.tally.categories.mapValues(\.accuracy)
+    byCategory = row.tally.categories.compactMapValues(\.accuracy)
     f1 = row.yesNo?.f1
     saysYes = row.yesNo?.yes
     bothOfPair = row.yesNo?.pairs
@@ -114,32 +140,25 @@ func evaluationText(
 ) -> String {
   let items = set.items
   let count = items.count { $0.rotationOf == nil }
-  var parts = ["comd \(comdVersion), \(count) questions, scored by \(metricName(of: items))"]
+  let metric = items.haveCorrectAnswers ? metricName(of: items) : "similarity"
+  var parts = ["comd \(comdVersion), \(count) questions, scored by \(metric)"]
   var shown: Set<BenchmarkPrompt> = []
   for row in rows {
     guard let prompt = row.prompt, shown.insert(prompt).inserted else { continue }
     let prefix = prompt.answerPrefix.map { ", with the reply starting at `\($0)`" } ?? ""
     parts.append("the first prompt for \(row.model)\(prefix):\n" + indented(prompt.text))
   }
-  parts.append(scoreTable(rows))
-  let categories = Set(rows.flatMap { $0.tally.categories.keys }).sorted()
-  if let columns {
-    let scores = rows.map { row in
-      let score = score(row.replies, to: items, subject: .student, set: 0, iteration: 0)
-      return (name: label(row), score: score)
-    }
-    parts.append(String(accuracyTable(scores, columns: columns).dropLast()))
-  } else if !categories.isEmpty {
-    parts.append(
-      textTable(
-        ["accuracy by category"] + rows.map(label),
-        categories.map { name in
-          [name] + rows.map { percent($0.tally.categories[name]?.accuracy) }
-        }))
+  if items.haveCorrectAnswers { parts += accuracyTables(rows, items, columns: columns) }
+  var notes = commonNotes(rows, set)
+  if hasSentences(rows, items) {
+    parts += similarityTables(rows, items)
+    notes.append(
+      "CIDEr and ROUGE-L count shared words, and do not say whether a reply is correct"
+        + (rows.first?.judged == nil ? ". To have a model read the replies, pass --judge" : ""))
   }
-  if let comparisons = comparisons(rows) { parts.append(comparisons) }
+  parts += judgeTables(rows, items)
   parts += rows.compactMap { unreadableText($0, items) }
-  let notes = set.notes + rows.flatMap { row in row.notes.map { "\(label(row)): \($0)" } }
+  notes += rows.flatMap { row in row.notes.map { "\(label(row)): \($0)" } }
   if !notes.isEmpty { parts.append("notes:\n" + indented(notes.joined(separator: "\n"))) }
   return parts.joined(separator: "\n\n")
 }
@@ -148,35 +167,61 @@ private func label(_ row: ScoredAnswers) -> String {
   row.source == .reply ? row.model : row.model + ", likelihood"
 }
 
+/// Whether accuracy alone would say too little.
+private func hasSentences(_ rows: [ScoredAnswers], _ items: [EvaluationItem]) -> Bool {
+  rows.contains { $0.tally.all.undecided > 0 } || !items.haveCorrectAnswers
+    || items.contains { item in
+      item.expected.references.contains { !ReferenceAnswer($0, to: item.question).isShort }
+    }
+}
+
+private func accuracyTables(_ rows: [ScoredAnswers], _ items: [EvaluationItem], columns: [String]?)
+  -> [String]
+{
+  let categories: String?
+  if let columns {
+    let scores = rows.map { row in
+      let score = score(row.replies, to: items, subject: .student, set: 0, iteration: 0)
+      return (name: label(row), score: score)
+    }
+    categories = String(accuracyTable(scores, columns: columns).dropLast())
+  } else {
+    let accuracies = rows.map { (label($0), $0.tally.categories.compactMapValues(\.accuracy)) }
+    categories = categoryTable("accuracy", accuracies, percent)
+  }
+  return [scoreTable(rows), categories, comparisons(rows)].compactMap(\.self)
+}
+
 private func scoreTable(_ rows: [ScoredAnswers]) -> String {
   let isYesNo = rows.contains { $0.yesNo != nil }
-  let header = ["model", "scored by", "accuracy", "95 % interval", "unreadable"]
+  let hasUndecided = rows.contains { $0.tally.all.undecided > 0 }
+  var header = ["model", "scored by", "accuracy", "95 % interval", "unreadable"]
+  if hasUndecided { header += ["unmeasured", "bounds for all"] }
+  if isYesNo { header += ["F1", "says yes", "both of a pair"] }
   return textTable(
-    header + (isYesNo ? ["F1", "says yes", "both of a pair"] : []),
+    header,
     rows.map { row in
       let all = row.tally.all
-      return [
+      var cells = [
         row.model, row.source.rawValue, percent(all.accuracy),
-        row.tally.accuracy.map { "\(percent($0.lower)) – \(percent($0.upper))" } ?? "–",
-        "\(row.tally.unreadable.count)",
-      ] + (isYesNo ? [row.yesNo?.f1, row.yesNo?.yes, row.yesNo?.pairs].map(percent) : [])
+        intervalText(ends(of: row.tally.accuracy), percent), "\(row.tally.unreadable.count)",
+      ]
+      let bounds = intervalText([all.bounds.lowerBound, all.bounds.upperBound], percent)
+      if hasUndecided { cells += ["\(all.undecided)", bounds] }
+      if isYesNo { cells += [row.yesNo?.f1, row.yesNo?.yes, row.yesNo?.pairs].map(percent) }
+      return cells
     })
 }
 
-/// Compares each model with the first one on the same questions.
+/// Compares each model with the first one, on the questions where both are measured.
 private func comparisons(_ rows: [ScoredAnswers]) -> String? {
   guard let first = rows.first else { return nil }
-  let lines = rows.filter { $0.model != first.model }.compactMap { row -> [String]? in
-    guard let base = rows.first(where: { $0.model == first.model && $0.source == row.source }),
-      let gain = row.tally.gain(over: base.tally)
-    else { return nil }
-    let finding = gain.lower > 0 ? "better" : gain.upper < 0 ? "worse" : "no clear difference"
-    let points = String(
-      format: "%+.1f (%+.1f to %+.1f)", 100 * gain.value, 100 * gain.lower, 100 * gain.upper)
-    return [label(row), points, finding]
+  let differences = rows.filter { $0.model != first.model }.map { row in
+    let base = rows.first { $0.model == first.model && $0.source == row.source }
+    return (label(row), base.flatMap { row.tally.gain(over: $0.tally) })
   }
-  return lines.isEmpty
-    ? nil : textTable(["against \(first.model)", "difference in points", "at 95 %"], lines)
+  return differenceTable(
+    ["against \(first.model)", "difference in points"], differences, format: "%+.1f", scale: 100)
 }
 
 private func unreadableText(_ row: ScoredAnswers, _ items: [EvaluationItem]) -> String? {

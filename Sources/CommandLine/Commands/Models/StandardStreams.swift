@@ -16,7 +16,7 @@ import Foundation
 ///
 /// `{"id": "8", "compare_bytes": 12}` is followed by a JSON array of two texts, an answer and its
 /// label. The reply says whether they agree, as in a run's verdict: `{"image": "8", "agrees": true,
-/// "fields": {…}}`.
+/// "fields": {…}}`. It has null where only a reader could tell.
 ///
 /// It returns when standard input is closed.
 func serveStandardStreams(_ predictor: Predictor) async throws {
@@ -76,10 +76,13 @@ private func comparison(of answer: String, with label: String, id: String, _ tas
 {
   // A label may write the same document in another way, such as 2.0 for 2.
   let reference = task.canonical(label) ?? label
-  let fields = task.agreementByField(answer, reference).map { ($0, JSONValue.bool($1)) }
+  let fields = task.agreementByField(answer, reference).map { name, agrees in
+    (name, agrees.map(JSONValue.bool) ?? .null)
+  }
+  let agrees: JSONValue =
+    task.isUndecided(answer, reference) ? .null : .bool(task.agree(answer, reference))
   return .members([
-    ("image", .string(id)), ("agrees", .bool(task.agree(answer, reference))),
-    ("fields", .members(fields)),
+    ("image", .string(id)), ("agrees", agrees), ("fields", .members(fields)),
   ])
 }
 

@@ -197,19 +197,22 @@ extension ImageTask {
   }
 
   /// Whether two answers do not `agree`, although a reader might find that they do.
-  func isUndecided(_ a: String, _ b: String) -> Bool {
+  public func isUndecided(_ a: String, _ b: String) -> Bool {
     choices == nil && !agree(a, b)
       && agree(value(of: a), value(of: b), at: root, acceptsUndecided: true)
   }
 
-  /// For each top-level field of a JSON reference, whether an answer agrees in it.
-  public func agreementByField(_ answer: String, _ reference: String) -> [(String, Bool)] {
+  /// For each top-level field of a JSON reference, whether an answer agrees in it; nil if only a
+  /// reader could tell.
+  public func agreementByField(_ answer: String, _ reference: String) -> [(String, Bool?)] {
     guard case .object(let members) = value(of: reference) else { return [] }
     let document = value(of: answer)
     return members.map { member in
-      let own = document.member(member.name)
+      guard let own = document.member(member.name) else { return (member.name, false) }
+      let place = root.member(member.name)
+      if agree(own, member.value, at: place) { return (member.name, true) }
       return (
-        member.name, own.map { agree($0, member.value, at: root.member(member.name)) } == true
+        member.name, agree(own, member.value, at: place, acceptsUndecided: true) ? nil : false
       )
     }
   }

@@ -26,12 +26,12 @@ package struct EvaluationAnswer: Codable, Sendable {
 package struct EvaluatedModel: Sendable {
   /// `model_type` of a vision-language model; nil for a text model.
   package let modelType: String?
-  private let backend: any Backend
+  let backend: any Backend
   /// The special tokens that end an answer.
-  private let stops: [String]
-  private let identity: Digest
-  private let template: ChatTemplate
-  private let precision: Precision
+  let stops: [String]
+  let identity: Digest
+  let template: ChatTemplate
+  let precision: Precision
   private let reporter: Reporter
 
   /// - Parameters:
@@ -93,13 +93,7 @@ package struct EvaluatedModel: Sendable {
     _ set: ComdData.EvaluationSet, as name: String, system: String, maxTokens: Int,
     to file: String
   ) async throws -> [EvaluationAnswer] {
-    try requireRegularOrAbsent("--answers", file)
-    let newline = UInt8(ascii: "\n")
-    if let line = FileManager.default.contents(atPath: file)?.prefix(while: { $0 != newline }),
-      !line.isEmpty, (try? JSONDecoder().decode(EvaluationAnswer.self, from: line)) == nil
-    {
-      throw BlobError.taken(path: file)
-    }
+    let output = try EvaluationOutput<EvaluationAnswer>(file)
     let recorded = LedgerBackend(backend, as: .student, ledger: try Ledger(beside: file))
     // Tables name images by absolute paths anywhere. Only a local model sees them.
     let folder = ImageFolder(set.imageFolder, roots: ["/"])
@@ -111,9 +105,7 @@ package struct EvaluatedModel: Sendable {
     let answers = try await reporter.map(set.items, phase, unit: "questions", window: window) {
       try await answer($0, in: folder, on: recorded, system: system, maxTokens: maxTokens)
     }
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    try write(Data(try answers.flatMap { try encoder.encode($0) + [newline] }), toFile: file)
+    try output.replace(with: answers)
     return answers
   }
 
@@ -124,10 +116,7 @@ package struct EvaluatedModel: Sendable {
     var answer = EvaluationAnswer(id: item.name)
     let images: [InputImage]
     do {
-      images = try item.images.map { name in
-        try inlineImage(name).map { InputImage($0, name: "the image embedded in a record") }
-          ?? InputImage(file: folder.file(name))
-      }
+      images = try item.inputImages(in: folder)
     } catch {
       reporter.warning("question \(item.name): \(error)")
       return answer
@@ -163,5 +152,37 @@ package struct EvaluatedModel: Sendable {
     }
     if case .success(let reply) = try await choice { answer.choice = reply.text }
     return answer
+  }
+}
+
+extension EvaluationItem {
+  func inputImages(in folder: ImageFolder) throws -> [InputImage] {
+    try images.map { name in
+      try inlineImage(name).map { InputImage($0, name: "the image embedded in a record") }
+        ?? InputImage(file: folder.file(name))
+    }
+  }
+}
+
+/// A JSON Lines file that an evaluation writes, with a line for each question.
+struct EvaluationOutput<Line: Codable> {
+  private let file: String
+  private let newline = UInt8(ascii: "\n")
+
+  /// - Throws: `BlobError.taken` if the file has other content.
+  init(_ file: String) throws {
+    self.file = file
+    try requireRegularOrAbsent("--answers", file)
+    if let line = FileManager.default.contents(atPath: file)?.prefix(while: { $0 != newline }),
+      !line.isEmpty, (try? JSONDecoder().decode(Line.self, from: line)) == nil
+    {
+      throw BlobError.taken(path: file)
+    }
+  }
+
+  func replace(with lines: [Line]) throws {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    try write(Data(try lines.flatMap { try encoder.encode($0) + [newline] }), toFile: file)
   }
 }
