@@ -44,8 +44,8 @@ private func agreement(of reply: String, with references: [ReferenceAnswer]) -> 
 private func nearGrade(_ reply: String, _ texts: [String], question: String) -> Grade {
   let value = credit(reply, texts, by: .anyNear)
   if value > 0 { return .credit(value) }
-  return agreement(
-    of: reply, with: texts.map { ReferenceAnswer($0, to: question) }.filter { !$0.isShort })
+  let sentences = texts.filter { words(of: $0).count > 5 }
+  return agreement(of: reply, with: sentences.map { ReferenceAnswer($0, to: question) })
 }
 
 /// Whether a reply to a yes-or-no question says yes; nil if it says neither or both.

@@ -27,10 +27,10 @@ struct EvaluationSetTests {
           imageFolder: folder.path,
           items: [
             EvaluationItem(
-              name: "1", image: "1.png", question: "How many?", expected: .exact("3"),
+              name: "1", image: "1.png", question: "How many?", expected: .exact(["3"]),
               categories: ["counting"]),
             EvaluationItem(
-              name: "b", image: nil, question: "Why?", expected: .exact("so"), categories: []),
+              name: "b", image: nil, question: "Why?", expected: .exact(["so"]), categories: []),
           ]))
     #expect(try readEvaluation(.exactMatch, at: file, images: "/p").imageFolder == "/p")
     let bad = try folder.write("bad.jsonl", "{\"question\": \"a\", \"answer\": \" \"}")

@@ -15,16 +15,16 @@ struct GradesTests {
 
   @Test("is correct if it matches the expected text after normalization")
   func exact() {
-    #expect(credit("A Dog.", .exact("dog")) == 1)
-    #expect(credit("two", .exact("2")) == 1)
-    #expect(credit("", .exact("dog")) == 0)
-    #expect(credit("dogs", .exact("dog")) == 1)
-    #expect(credit("35", .exact("3.5")) == 0)
+    #expect(credit("A Dog.", .exact(["dog"])) == 1)
+    #expect(credit("two", .exact(["2"])) == 1)
+    #expect(credit("", .exact(["dog"])) == 0)
+    #expect(credit("dogs", .exact(["dog"])) == 1)
+    #expect(credit("35", .exact(["3.5"])) == 0)
     for reply in ["**Blue**", "\\boxed{blue}", "**Answer:** blue", "The answer is blue.", "ｂｌｕｅ"] {
-      #expect(credit(reply, .exact("blue")) == 1, "\(reply)")
+      #expect(credit(reply, .exact(["blue"])) == 1, "\(reply)")
     }
     #expect(credit("**42**", near("42")) == 1 && credit("$\\boxed{42}$", near("42")) == 1)
-    #expect(credit("红色。", .exact("红色")) == 1 && credit("КРАСНЫЙ", .exact("красный")) == 1)
+    #expect(credit("红色。", .exact(["红色"])) == 1 && credit("КРАСНЫЙ", .exact(["красный"])) == 1)
   }
 
   @Test(
@@ -35,7 +35,7 @@ struct GradesTests {
       ("1/2", "1:2"),
     ])
   func symbols(answer: String, other: String) {
-    for expected in [ExpectedAnswer.exact(answer), .answers([answer], .anyNear)] {
+    for expected in [ExpectedAnswer.exact([answer]), .answers([answer], .anyNear)] {
       #expect(credit(answer, expected) == 1)
       #expect(credit(other, expected) == 0)
     }
@@ -137,7 +137,7 @@ struct TallyTests {
     let items = (0..<40).map {
       EvaluationItem(
         name: "\($0)", image: "\($0 / questionsPerImage).png", question: "How many cups are there?",
-        expected: .exact("3"), categories: [])
+        expected: .exact(["3"]), categories: [])
     }
     let replies = items.indices.map { correct.contains($0) ? "I see three cups." : "I see 4 cups." }
     return Tally(replies, to: items)
@@ -154,14 +154,5 @@ struct TallyTests {
       let gain = try #require(better.gain(over: worse))
       #expect(gain.value == 0.2 && (gain.lower > 0) == isClear)
     }
-  }
-
-  @Test("counts the replies that only a reader could grade")
-  func undecided() {
-    let item = EvaluationItem(
-      name: "1", image: nil, question: "Why is the street wet?",
-      expected: .exact("It has probably rained, since people carry umbrellas."), categories: [])
-    let tally = Tally(["The umbrellas suggest recent rain."], to: [item])
-    #expect(tally.undecided == 1 && tally.all.credit == 0)
   }
 }

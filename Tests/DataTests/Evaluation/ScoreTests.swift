@@ -14,7 +14,7 @@ struct ScoreTests {
   @Test("counts correct answers overall and for each category of an item")
   func counted() {
     let items = [
-      item(.exact("3"), ["counting"]), item(.exact("red"), ["colour", "all"]),
+      item(.exact(["3"]), ["counting"]), item(.exact(["red"]), ["colour", "all"]),
       item(.choice(letter: "B", choices: ["x", "y"]), ["counting", "all"]),
     ]
     let found = score(

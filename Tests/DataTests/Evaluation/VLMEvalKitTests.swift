@@ -36,7 +36,8 @@ struct VLMEvalKitTests {
       }
       let total =
         golden.mme == nil
-        ? tally.exactMatching.accuracy : YesNoScores(golden.replies, to: items)?.mmeScore ?? -1
+        ? tally.exactMatching.accuracy ?? -1
+        : YesNoScores(golden.replies, to: items)?.mmeScore ?? -1
       #expect(abs(total - (golden.mme ?? golden.accuracy ?? -2)) < 1e-9, "\(golden.name)")
     }
   }
