@@ -3,20 +3,22 @@
 `run` trains a student, and `load` returns it with the methods of a scikit-learn classifier. `label`
 labels many images with few requests to the teacher.
 
-`run`, `label`, `predict` and `report` run the `comd` command of the same name, and relay its
-progress to `sys.stderr`. Their keyword arguments are that command's options:
+`run`, `label`, `predict` and `report` run the `comd` command of the same name, and `evaluate` runs
+`comd eval`. They relay its progress to `sys.stderr`. Their keyword arguments are its options:
 `max_teacher_requests=500` is `--max-teacher-requests 500`.
 
 The package for other platforms than Linux has no program. There, `load` runs a classifier's ONNX
 file.
 """
 
+from comd._benchmarks import JudgeScores, Scores, Similarity, evaluate
 from comd._commands import label, predict, preview, report, run
 from comd._datasets import ExportedDataset, export_dataset
 from comd._errors import ComdError, DatasetError, ImageError, ImageWarning
 from comd._evaluation import ClassMetrics, Evaluation
 from comd._loading import load
 from comd._options import (
+    EvaluateOptions,
     InferenceOptions,
     LabelOptions,
     LoadOptions,
@@ -43,12 +45,14 @@ __all__ = [
     "ComdError",
     "DatasetError",
     "EndpointSettings",
+    "EvaluateOptions",
     "Evaluation",
     "ExportedDataset",
     "ImageError",
     "ImageWarning",
     "InferenceOptions",
     "InstructionsSettings",
+    "JudgeScores",
     "LabelOptions",
     "Labeling",
     "LoadOptions",
@@ -57,11 +61,14 @@ __all__ = [
     "Prediction",
     "Report",
     "RunOptions",
+    "Scores",
+    "Similarity",
     "Student",
     "StudentSettings",
     "TaskOptions",
     "TrainingOptions",
     "VerdictSettings",
+    "evaluate",
     "executable",
     "export_dataset",
     "label",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import json
+import math
 import statistics
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
@@ -14,10 +15,13 @@ from comd._results import Prediction
 
 
 class Comparison(NamedTuple):
-    """Whether an answer agrees with its label, and in which of the label's top-level fields."""
+    """Whether an answer agrees with its label, and in which of the label's top-level fields.
 
-    agrees: bool
-    fields: dict[str, bool]
+    It has None where only a reader could tell.
+    """
+
+    agrees: bool | None
+    fields: dict[str, bool | None]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,10 +48,12 @@ class Evaluation:
     """The result of `Student.evaluate`. An image without an answer counts as wrong.
 
     Attributes:
-        accuracy: the fraction of the images whose answer agrees with their label.
+        accuracy: the fraction of the measured answers that agree with their label. It is NaN if
+            fewer than half are measured.
         macro_f1: the mean F1 score of `classes`; None for free text or JSON.
         total: the number of images.
         failed: the number of images without an answer.
+        undecided: the number of unmeasured answers, which only a reader could compare.
         classes: the choices that occur as a label or as an answer, sorted.
         fields: for JSON objects, the accuracy of each top-level field that the labels have.
         predictions: one for each image, in their order.
@@ -57,6 +63,7 @@ class Evaluation:
     macro_f1: float | None
     total: int
     failed: int
+    undecided: int
     classes: list[ClassMetrics] = dataclasses.field(repr=False)
     fields: dict[str, float] = dataclasses.field(repr=False)
     predictions: list[Prediction] = dataclasses.field(repr=False)
@@ -96,13 +103,14 @@ def evaluation(
         compared(answer, label, compare_classes if has_classes else compare)
         for answer, label in zip(answers, labels, strict=True)
     ]
-    correct = sum(comparison.agrees for comparison in comparisons)
+    outcomes = [comparison.agrees for comparison in comparisons]
     classes = class_metrics(answers, labels) if has_classes else []
     return Evaluation(
-        accuracy=correct / len(labels),
+        accuracy=measured_accuracy(outcomes),
         macro_f1=statistics.fmean(row.f1 for row in classes) if classes else None,
         total=len(labels),
         failed=sum(prediction.error is not None for prediction in predictions),
+        undecided=outcomes.count(None),
         classes=classes,
         fields=field_accuracies(comparisons),
         predictions=predictions,
@@ -133,7 +141,9 @@ def compare_classes(answer: Any, label: Any) -> Comparison:
 
     found = unordered(answer) if isinstance(answer, dict) else {}
     expected = unordered(label) if isinstance(label, dict) else {}
-    fields = {name: name in found and found[name] == value for name, value in expected.items()}
+    fields: dict[str, bool | None] = {
+        name: name in found and found[name] == value for name, value in expected.items()
+    }
     return Comparison(unordered(answer) == unordered(label), fields)
 
 
@@ -155,11 +165,17 @@ def class_metrics(answers: list[str | None], labels: list[str]) -> list[ClassMet
 
 
 def field_accuracies(comparisons: list[Comparison]) -> dict[str, float]:
-    outcomes: dict[str, list[bool]] = collections.defaultdict(list)
+    outcomes: dict[str, list[bool | None]] = collections.defaultdict(list)
     for comparison in comparisons:
         for name, agrees in comparison.fields.items():
             outcomes[name].append(agrees)
-    return {name: statistics.fmean(values) for name, values in outcomes.items()}
+    return {name: measured_accuracy(values) for name, values in outcomes.items()}
+
+
+def measured_accuracy(outcomes: list[bool | None]) -> float:
+    """As in `comd eval`, a minority of measured answers says too little about the others."""
+    measured = [outcome for outcome in outcomes if outcome is not None]
+    return statistics.fmean(measured) if 2 * len(measured) >= len(outcomes) else math.nan
 
 
 def fraction(count: int, total: int) -> float:

@@ -8,7 +8,7 @@ import difflib
 import json
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Literal
+from typing import Any, Literal, TypedDict
 
 from comd._images import StrPath
 from comd._settings import (
@@ -123,8 +123,53 @@ class LoadOptions(InferenceOptions, total=False):
     chat_template: str | None
 
 
+class EvaluateOptions(TypedDict, total=False):
+    """The options of `evaluate`.
+
+    Attributes:
+        images: the folder of the images, if it is not that of the questions' file.
+        prompt: for captions, what is asked about every image.
+        limit: evaluates only this many questions, from the first.
+        method: the name of `predictions` in the results.
+        answers: the folder in which replies and judgments are saved; the current one by default.
+        max_new_tokens: the most tokens of a reply.
+        system_prompt: replaces that of the model's chat template.
+        chat_template: the name of a chat template to use instead of the model's own.
+        features: a folder that caches image features, for models with the same vision tower.
+        judge: a model or an OpenAI-compatible URL that scores each reply beside its reference.
+        judge_model: the judge's name at the endpoint, if it has several.
+        judge_api_key: the endpoint's API key, as `env:NAME` or `file:PATH`.
+        judge_price: the endpoint's prices for a million input and output tokens.
+        judge_extra_body: extra fields for each request; None removes one.
+        judge_resolution: the longer side of the judge's images, or `original`.
+        budget: the spending limit for the judge, over all reruns. It needs `judge_price`.
+        threads: as in `InferenceOptions`, like `pin`, `precision` and `device`.
+    """
+
+    images: StrPath | None
+    prompt: str | None
+    limit: int | None
+    method: str | None
+    answers: StrPath | None
+    max_new_tokens: int | None
+    system_prompt: str | None
+    chat_template: str | None
+    features: StrPath | None
+    judge: StrPath | None
+    judge_model: str | None
+    judge_api_key: str | None
+    judge_price: tuple[float, float] | None
+    judge_extra_body: Mapping[str, Any] | None
+    judge_resolution: int | Literal["original"] | None
+    budget: float | None
+    threads: int | None
+    pin: bool | None
+    precision: Literal["auto", "f32", "bf16", "int8", "w8a8"] | None
+    device: str | None
+
+
 # The options that take two numbers, and what the program expects between them.
-PAIR_SEPARATORS = {"teacher_price": ",", "pixel_range": "-"}
+PAIR_SEPARATORS = {"teacher_price": ",", "judge_price": ",", "pixel_range": "-"}
 # The texts that `--set` takes for None, unless they are quoted.
 YAML_NULLS = {"null", "Null", "NULL", "~"}
 

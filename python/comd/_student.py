@@ -153,7 +153,7 @@ class Student:
 
         An answer is correct if it agrees with its label, by the rules of a run's verdict: "3"
         agrees with "There are three cups", and tags have no order. Two texts that only a reader
-        could compare count as disagreeing.
+        could compare are `undecided`, and count neither way. For sentences, use `comd.evaluate`.
 
         Args:
             images: many images, which the student should not have been trained on.

@@ -1,10 +1,11 @@
 """The scikit-learn methods of `Student`, for each kind of answer, without the program."""
 
 import dataclasses
+import math
 import unittest
 
 import comd
-from comd._evaluation import compare_classes
+from comd._evaluation import Comparison, compare_classes
 from support import needs
 
 FAILED = comd.Prediction("", error="it is damaged")
@@ -103,6 +104,13 @@ class EvaluationTests(unittest.TestCase):
         self.assertEqual(result.accuracy, 0.5)
         self.assertEqual(result.fields, {"kind": 1, "count": 0.5})
         self.assertIsNone(result.macro_f1)
+
+    def test_an_answer_that_only_a_reader_could_compare_is_not_wrong(self):
+        writer = student()
+        writer._backend.compare = lambda answer, label: Comparison(None, {})
+        result = writer.evaluate(answers("a", "other words"), ["a", "some words"])
+        self.assertEqual((result.accuracy, result.undecided), (1, 1))
+        self.assertTrue(math.isnan(writer.score(answers("a", "x", "y"), ["a", "b", "c"])))
 
     def test_the_tags_of_a_classifier_have_no_order(self):
         found = answers({"tags": ["a", "b"]}, {"tags": ["a"]})

@@ -26,6 +26,7 @@ def options_of(command):
 class OptionTests(unittest.TestCase):
     def test_the_keywords_are_the_options_of_the_commands(self):
         not_options = {"model", "images", "label_column", "options", "providers", "cpu_fallback"}
+        not_options |= {"questions", "format"}
         not_keywords = {"help", "version", "json", "images", "format"}
         not_keywords |= {"no_" + name for name in SWITCHES}
         for function, declaration, command, unavailable in [
@@ -33,6 +34,7 @@ class OptionTests(unittest.TestCase):
             (comd.preview, comd.RunOptions, "run", {"preview"}),
             (comd.label, comd.LabelOptions, "label", {"preview"}),
             (comd.predict, comd.PredictOptions, "predict", set()),
+            (comd.evaluate, comd.EvaluateOptions, "eval", {"model", "data"}),
             (comd.load, comd.LoadOptions, "serve", {"stdio", "port", "host", "served_model_name"}),
         ]:
             keywords = {*inspect.signature(function).parameters, *declaration.__annotations__}
