@@ -59,9 +59,9 @@ class InstructionsSettings(TypedDict, total=False):
     """Keyword arguments that set a key of the config file.
 
     Attributes:
-        instructions: Example questions, as a JSON Lines file with the fields `image` and
-            `question`, or in another format of docs/data.md, such as LLaVA's. Key:
-            `data.instructions`.
+        instructions: Example questions, as a text file with one on each line, as CSV or JSON Lines
+            with the fields `image` and `question`, or in another format of docs/data.md, such as
+            LLaVA's. Key: `data.instructions`.
         instructions_per_image: How many questions the teacher writes per image, if there is no file
             of instructions. Key: `data.instructions_per_image`.
         captions: Captioned images, for projector pretraining and for new instructions. Key:
