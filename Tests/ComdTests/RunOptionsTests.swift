@@ -260,15 +260,6 @@ struct RunOptionsTests {
     #expect(try resolve(options).settings.finetune.epochs == expected)
   }
 
-  @Test("warn of a very small teacher, unless they name a preset", arguments: [false, true])
-  func smallTeacher(hasPreset: Bool) throws {
-    var options = options
-    options.preset = hasPreset ? .standard : nil
-    let events = Mutex("")
-    _ = try resolve(options, Reporter { event in events.withLock { $0 += "\(event)" } })
-    #expect(events.withLock { $0.contains("under a billion parameters") } == !hasPreset)
-  }
-
   @Test("are saved as a config file in which a judge that the user adds is used")
   func addedJudge() throws {
     let saved = try resolve(options).savedText

@@ -71,7 +71,7 @@ extension PreviewFindings.Answer {
   fileprivate init(_ example: InstructionSample.Example) {
     self.init(
       image: example.images.first?.name ?? "", instruction: example.instruction?.transcript,
-      answer: example.answer, problem: example.problem)
+      answer: example.answer, problem: example.problem, promptTokens: example.promptTokens)
   }
 }
 

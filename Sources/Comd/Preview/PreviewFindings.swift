@@ -183,9 +183,14 @@ extension TokensPerRequest {
     let answers = Double(max(1, total.answers))
     let lengths = sample.compactMap(\.promptTokens)
     let sampleMean = Double(lengths.reduce(0, +)) / Double(max(1, lengths.count))
-    // The ledger includes the small calibration images, which can make its mean too low.
+    let replyBytes = sample.compactMap(\.answer?.utf8.count).reduce(0, +)
+    // The ledger includes the small calibration images, which can make its mean too low, and it has
+    // not counted imported answers. A token is about four bytes.
     prompt = max(Double(total.usage.promptTokens) / answers, sampleMean)
-    reply = Double(total.usage.replyTokens) / answers
+    reply =
+      total.answers > 0
+      ? Double(total.usage.replyTokens) / answers
+      : Double(replyBytes) / Double(4 * max(1, sample.count))
   }
 }
 

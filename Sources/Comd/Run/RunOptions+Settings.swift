@@ -130,15 +130,6 @@ extension RunOptions {
         "\(choice), which takes longer but makes it more accurate; for a random sample, pass "
           + "--iterations 1")
     }
-    // With the default prompts, SmolVLM-500M writes answers or single words, not instructions.
-    guard settings.task == nil, settings.endpoints[.teacher] == nil, settings.prompts == nil,
-      !resolved.givenKeys.contains(table.preset.key),
-      let count = try? parameterCount(of: settings.models.teacher.path, reporter),
-      count < 1_000_000_000
-    else { return }
-    reporter.warning(
-      "the teacher has under a billion parameters, and may not follow the default prompts: check "
-        + "its instructions with --preview, and try --preset small-teacher")
   }
 }
 

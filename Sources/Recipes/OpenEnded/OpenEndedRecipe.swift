@@ -5,6 +5,7 @@ import ComdOpenEndedRules
 import ComdSettings
 package import ComdSharedRules
 package import ComdSharedSteps
+package import ComdStore
 
 /// The recipe of a run without a task. It trains the student to follow open-ended instructions.
 ///
@@ -41,6 +42,10 @@ package struct OpenEndedRecipe: Recipe {
     // The judge reads the validation answers that are too long to be compared directly.
     try await verdictJudge.judgeUndecidedAnswers()
     return completion
+  }
+
+  package func importDecisions(from earlier: RunStore, into store: RunStore) throws {
+    if let run = try earlier.asEarlierRun() { try store.setLargeValue(Fact.earlierRun, run) }
   }
 
   package func complete(_ report: inout RunReport, _ inputs: RunInputs) throws {

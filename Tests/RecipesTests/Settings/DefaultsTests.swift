@@ -8,10 +8,11 @@ import Testing
 @Suite("The defaults of a run")
 struct DefaultsTests {
   private func resolve(
-    _ keys: String = "", parameters: Int = 256_000_000, keeping kept: ChosenDefaults = .init()
+    _ keys: String = "", parameters: Int = 256_000_000, teacher: Int = 7_000_000_000,
+    keeping kept: ChosenDefaults = .init()
   ) throws -> ResolvedSettings {
     var environment = RunEnvironment(folder: "/runs/a")
-    environment.parameterCount = { _ in parameters }
+    environment.parameterCount = { $0.hasSuffix("/t") ? teacher : parameters }
     return try GivenSettings(
       yaml: "models: { teacher: t }\ndata: { images: i }\n" + keys, file: "/a"
     )
@@ -28,6 +29,18 @@ struct DefaultsTests {
     let settings = try resolve(keys).settings
     #expect(settings.method.answersPerRequest == 1 && settings.method.maxTeacherRequests == 2_000)
     #expect(settings.finetune.batch == 4 && settings.finetune.epochs == 2)
+  }
+
+  @Test("have the prompts for a small teacher, unless the run has started with others")
+  func smallTeacher() throws {
+    let small = 500_000_000
+    let method = try resolve(teacher: small).settings.method
+    #expect(method.preset == .smallTeacher && method.answersPerRequest == 1)
+    let given = try resolve("method: { preset: standard }", teacher: small)
+    let started = try resolve(teacher: small, keeping: resolve().chosenDefaults)
+    for resolved in try [given, started, resolve(), resolve(teacher: 1_000_000)] {
+      #expect(resolved.settings.method.preset == .standard)
+    }
   }
 
   @Test("are those of single answers if another model writes the questions")

@@ -33,6 +33,8 @@ final class MemoryRun {
   var recipe: (any Recipe)?
   /// If this is set, the recipe labels this folder.
   var labeling: (folder: ScriptedFolder, agreement: Double)?
+  /// The folder of `--results-from`.
+  var earlier: String?
   let said = SaidLines()
   private(set) var starts = 0
   private let history = History()
@@ -123,8 +125,11 @@ final class MemoryRun {
     let log = Logger(label: "test") { [said] _ in said.handler }
     var recipe = recipe ?? settings.recipe
     if let labeling { recipe = labeling.folder.recipe(settings, agreement: labeling.agreement) }
-    let program = try DistillationProgram(
-      Preparation(settings, recipe: recipe, in: opened, log: log))
+    let preparation = try Preparation(settings, recipe: recipe, in: opened, log: log)
+    if let earlier, try !store.hasStarted() {
+      try preparation.importResults(from: earlier, loggingTo: log)
+    }
+    let program = try DistillationProgram(preparation)
     while true {
       let tainting = try store.taintingWorkers()
       guard tainting.isEmpty else { throw RunFailure.tainted(by: tainting) }

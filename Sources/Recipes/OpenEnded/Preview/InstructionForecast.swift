@@ -65,7 +65,12 @@ struct InstructionForecast {
   private var images: Int { Set(first.lazy.flatMap(\.images)).count + plan.freshImages.count }
 
   /// The user's instructions in the first iteration.
-  private var given: Addition { asked(first) }
+  private var given: Addition {
+    let open = plan.unanswered(first)
+    var given = asked(open)
+    given.instructions += first.count - open.count
+    return given
+  }
 
   /// The user's other instructions, from which the later iterations select.
   private var candidates: Addition { asked((plan.requests?.candidates ?? []).map(\.instruction)) }
@@ -209,10 +214,13 @@ struct InstructionForecast {
     guard method.scores != .agreement else { return requests }
     let assessed =
       augments ? zip(1..., totals).map(method.assessedCount).reduce(0, +) : totals.count * compared
-    // The verdict compares the student's validation answers before and after fine-tuning.
-    let pairs = assessed + 2 * validationCount
-    let judgments = method.requestsForJudgeTrial + PresentationOrder.allCases.count * pairs
-    let unused = (method.maxTeacherRequests ?? .max) - requests.values.reduce(0, +)
+    let orders = PresentationOrder.allCases.count
+    let limit = method.maxTeacherRequests ?? .max
+    // The verdict's judge reads the answers before and after fine-tuning, and the control's.
+    let verdict = min(limit / 5, method.requestsForJudgeTrial + 3 * orders * validationCount)
+    let judgments = verdict + (assessed > 0 ? method.requestsForJudgeTrial + orders * assessed : 0)
+    let earlier = plan.growth.map { $0.requests + $0.validation.count } ?? 0
+    let unused = limit - earlier - requests.values.reduce(0, +)
     requests[.judge] = max(0, min(judgments, unused))
     return requests
   }
@@ -223,7 +231,7 @@ struct InstructionForecast {
     let given = given
     let added = added
     let later = later
-    let checks = min(lists?.answers ?? 0, method.requestsForListTrial)
+    let checks = plan.growth?.lists == nil ? min(lists?.answers ?? 0, method.requestsForListTrial) : 0
 
     // The instructions about one image form one sample, in which they share its tokens.
     let images = Set(first.lazy.flatMap(\.images) + firstPoolLists.flatMap(\.images)).count
@@ -255,7 +263,7 @@ struct InstructionForecast {
         to: .augmentor),
       PhaseForecast(.pretraining, coreSeconds: settings.hasPretraining ? nil : 0),
       PhaseForecast(
-        .evaluating(0), requests: questions,
+        .evaluating(0), requests: questions - (plan.growth?.validation.count ?? 0),
         coreSeconds: seconds(new: questions, answered: 2 * questions)),
       PhaseForecast(.answering(0), requests: added.lists > 0 ? added.writing : 0, to: .augmentor),
     ]

@@ -13,11 +13,14 @@ package struct InstructionSample: PreviewSample {
   enum Source: Sendable {
     case given(Instruction)
     case toWrite(BootstrapPlan.Item)
+    /// A validation question of the earlier run, whose answer is in the ledger.
+    case answered(EvaluationQuestion)
 
     var images: [Digest] {
       switch self {
       case .given(let instruction): instruction.images
       case .toWrite(let item): [item.image]
+      case .answered(let question): question.images
       }
     }
   }
@@ -34,6 +37,7 @@ package struct InstructionSample: PreviewSample {
     package var instruction: Instruction?
     package var answer: String?
     package var problem: String?
+    package var promptTokens: Int?
   }
 
   /// Random training instructions, each about other images.
@@ -65,7 +69,12 @@ package struct InstructionSample: PreviewSample {
         example.answer = instruction.reference
         return example
       }
-      let reply = try await ask(teacher, inputs.requests.teacherAnswer(to: instruction), item)
+      var request = inputs.requests.teacherAnswer(to: instruction)
+      if case .answered = item.source {
+        request = inputs.requests.greedyTeacherAnswer(to: instruction)
+      }
+      let reply = try await ask(teacher, request, item)
+      example.promptTokens = reply.promptTokens
       example.answer = withoutReasoning(reply.text).map(trimmed)
       if reply.stop.isTruncated { example.problem = "the answer reached --max-new-tokens" }
     } catch let unusable as Unusable {
@@ -114,6 +123,7 @@ package struct InstructionSample: PreviewSample {
   private func instruction(of item: Item, from teacher: any Backend) async throws -> Instruction {
     switch item.source {
     case .given(let instruction): return instruction
+    case .answered(let question): return question.instruction(id: InstructionID(0))
     case .toWrite(let planned):
       let prompts = inputs.preparation.prompts
       let type = prompts.instructionType(ofTurn: planned.turn)

@@ -33,10 +33,13 @@ extension OpenEndedRecipe {
       let distinct = random.shuffled(items).filter { seen.insert([$0.image]).inserted }
       sample = distinct.prefix(settings.previewAnswers).map { .toWrite($0) }
     } else {
-      let distinct = random.shuffled(pool).filter {
+      let distinct = random.shuffled(planned.unanswered(pool)).filter {
         $0.images.isEmpty || seen.insert($0.images).inserted
       }
-      sample = distinct.prefix(InputTrial.images).map { .given($0) }
+      let earlier = random.shuffled(planned.growth?.validation ?? []).prefix(InputTrial.images)
+      let sources: [InstructionSample.Source] =
+        distinct.prefix(InputTrial.images).map { .given($0) } + earlier.map { .answered($0.asked) }
+      sample = Array(sources.prefix(InputTrial.images))
     }
     // Placeholders are no examples for a list.
     var pools = Pools()

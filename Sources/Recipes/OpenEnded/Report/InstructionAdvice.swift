@@ -12,12 +12,14 @@ extension InstructionVerdict {
     return lossCurve?.sentence ?? extrapolation
   }
 
+  private static let growing = "A new --dir with --results-from this run keeps these answers."
+
   /// What to try, the most useful first.
   package var advice: [String] {
     switch outcome {
     case .improved, .moreSimilar:
       let isOpen = lossCurve.map { $0.trend != .flat } ?? false
-      let more = "For more answers, add images and raise --max-teacher-requests, in a new --dir."
+      let more = "For more answers, add images and raise --max-teacher-requests. " + Self.growing
       let reading =
         "Read its answers in report.html. To have them scored, set a `models.judge` in a new --dir."
       let isUnread = outcome == .moreSimilar && sentences?.relativeScore == nil
@@ -38,7 +40,7 @@ extension InstructionVerdict {
     case .unmeasured, .tooFewQuestions, .uncontrolled, .unchanged:
       return [
         "For a clearer result, add images and raise --max-teacher-requests, which gives more "
-          + "training and validation questions. Give that run a new --dir."
+          + "training and validation questions. " + Self.growing
       ]
     }
   }

@@ -79,9 +79,8 @@ struct InstructionReport {
     verdict.unansweredQuestions = answers.asked - rows.count
     verdict.refusedQuestions = answers.refused > 0 ? answers.refused : nil
     verdict.longAnswers = rows.count { !$0.reference.isShort }
-    verdict.augmentedQuestions = rows.count {
-      $0.item >= plan.validation.count && !$0.asked.messages.isFollowUp
-    }
+    verdict.augmentedQuestions = rows.count { plan.isGenerated($0.asked, item: $0.item) }
+    verdict.earlierStudent = earlierStudent(plan.growth?.validation ?? [], rows, saved: saved)
     verdict.lookalikes = plan.lookalikes
     verdict.lists = try store.listTrial()
     let lopsided = try store.lopsidedSkills(upTo: saved)
@@ -94,6 +93,21 @@ struct InstructionReport {
       verdict.withoutImages = Double(agreeing) / Double(rows.count)
     }
     return verdict
+  }
+
+  private func earlierStudent(
+    _ earlier: [EarlierRun.Question], _ rows: [ValidationAnswers.Row], saved: Int
+  ) -> InstructionVerdict.EarlierStudent? {
+    let questions = rows.compactMap { row -> InstructionVerdict.Question? in
+      guard row.item < earlier.count, let answer = earlier[row.item].answer else { return nil }
+      var question = row.question
+      question.answers = [answer, question.answers[saved].text].map {
+        InstructionVerdict.Answer($0, match: row.reference.match($0))
+      }
+      (question.control, question.matched) = (nil, nil)
+      return question
+    }
+    return InstructionVerdict.EarlierStudent(questions)
   }
 
   /// That of the first fine-tuning; nil if an external trainer has run it.
@@ -117,7 +131,7 @@ struct InstructionReport {
     }
     let allowance = IterationAllowance(inputs: inputs, plan: plan.requests)
     let answers = try allowance.answers(upTo: instructions, iteration: iteration)
-    return try store.jobCount(of: .firstInstructions) + answers
+    return try store.jobCount(of: .firstInstructions) + answers + (plan.growth?.requests ?? 0)
       + allowance.judgeAndAugmentorRequests(before: iteration)
   }
 

@@ -95,7 +95,7 @@ extension InstructionVerdict {
 
   /// What else a user should know about the result, the most important first.
   package var qualifications: [String] {
-    [validationSentence] + warnings + skillSentences
+    earlierSentences + [validationSentence] + warnings + skillSentences
       + [matchedSentence, iterationSentence, trend, judgeSentence].compactMap(\.self)
   }
 
@@ -109,7 +109,19 @@ extension InstructionVerdict {
 
   private var findings: [String] {
     let matched = [matchedSentence].compactMap(\.self)
-    return measurements + matched + skillSentences + [trend].compactMap(\.self) + advice
+    return measurements + earlierSentences + matched + skillSentences + [trend].compactMap(\.self)
+      + advice
+  }
+
+  private var earlierSentences: [String] {
+    let scores = [(earlierStudent?.rougeL, "ROUGE-L"), (earlierStudent?.agreement, "agreement")]
+    return scores.compactMap { score, name in
+      score.map {
+        "On \($0.questions) of the earlier run's questions, that student's \(name) was "
+          + String(format: "%.1f, and this one's is %.1f", 100 * $0.before.value, 100 * $0.after.value)
+          + " (a gain of \($0.change.range))."
+      }
+    }
   }
 
   private var measurements: [String] {

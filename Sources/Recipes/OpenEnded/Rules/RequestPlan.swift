@@ -21,6 +21,8 @@ public struct RequestPlan: Hashable, Codable, Sendable {
   /// The requests, beside `total`, with which a `ListTrial` asks questions again. They are left for
   /// training data if the teacher writes no lists.
   public var listChecks = 0
+  /// The limit for which the plan was made; nil if 4.0 has made it.
+  public var limit: Int?
 
   public init(total: Int, perIteration: Int, candidates: [InstructionDraft]) {
     self.total = total

@@ -66,7 +66,7 @@ private func components(of drafts: [InstructionDraft], images: [[Digest]]) -> [I
   }
   var firstUse: [PromptPart: Int] = [:]
   for (place, draft) in drafts.enumerated() {
-    let opening = draft.instruction.messages.first { $0.role == .user }?.text ?? ""
+    let opening = draft.instruction.messages.opening
     for content in images[place].isEmpty ? [.text(opening)] : images[place].map(PromptPart.image) {
       let own = root(place)
       let other = root(firstUse[content] ?? place)

@@ -14,7 +14,7 @@ struct Augmentor {
   private let plan: InstructionPlan
   private let examples: UserExamples
   private let allowance: IterationAllowance
-  /// Both pools, with only the user's instructions.
+  /// Both pools, before the run has written any instruction.
   private let imported: Pools
 
   private var method: Method { inputs.settings.method }
@@ -60,16 +60,17 @@ struct Augmentor {
     guard plan.completesFirstInstructions else { return }
     let _: [EvaluationQuestion] = try await run.phase(.augmenting(0)) {
       let followUps = try await FollowUps(run, inputs, examples).askForValidation(
-        after: plan.validation)
+        after: plan.newValidation)
       let lists = plan.firstPoolLists(method, imported)
       if try await testLists(among: lists, imported, iteration: 0)?.isPassed != true {
         // The plan has counted on lists for the user's own questions.
         let settings = inputs.settings
+        let open = plan.unanswered(imported.cache)
         let saved =
           try run.store.listTrial() == nil
           ? 0
-          : settings.requests(toAnswer: imported.cache, under: method.withoutAnswerLists)
-            - settings.requests(toAnswer: imported.cache, under: method)
+          : settings.requests(toAnswer: open, under: method.withoutAnswerLists)
+            - settings.requests(toAnswer: open, under: method)
         let limit = try max(0, plan.firstPoolRequests + allowance.unusedListChecks() - saved)
         guard try await completeWithoutAnswers(limit: limit) else { return followUps }
       }
@@ -216,7 +217,7 @@ struct Augmentor {
 
   private func writeValidationQuestions(like pools: Pools) async throws -> [EvaluationQuestion] {
     let requests = method.validationRequests(
-      about: plan.validationImages, like: pools.cache.filter { !examples.isForEveryImage($0) })
+      about: plan.validationImages, like: pools.imported.filter { !examples.isForEveryImage($0) })
     let replies = try await ask(requests, as: .validationInstructions, 0)
     var scratch = pools
     let decisions = admit(

@@ -59,11 +59,7 @@ struct FollowUps {
   /// for the earlier turns, so it finds them in the ledger.
   func askForValidation(after questions: [EvaluationQuestion]) async throws -> [EvaluationQuestion]
   {
-    let openings = questions.map { question in
-      Instruction(
-        id: InstructionID(0), messages: question.messages, type: question.type ?? .conversation,
-        lineage: .imported(record: RunReport.validationSet, turn: 0))
-    }
+    let openings = questions.map { $0.instruction(id: InstructionID(0)) }
     let added = try await follow(openings, named: "validation follow-ups") { turn, asked in
       let set = inputs.settings.validationQuestions(asked.map(EvaluationQuestion.init))
       let requests = Requests(.validationTurns(turn), count: asked.count) { _ in

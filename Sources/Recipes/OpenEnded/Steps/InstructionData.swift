@@ -14,7 +14,7 @@ import Logging
 struct InstructionData {
   let inputs: RunInputs
   let plan: InstructionPlan
-  /// Both pools, with the user's instructions (eq. 4).
+  /// Both pools, with the user's instructions (eq. 4), and those that an earlier run has answered.
   let importedPools: Pools
 
   private var method: Method { inputs.settings.method }
@@ -107,21 +107,26 @@ func readInstructions(_ run: RunContext, _ inputs: RunInputs) async throws -> In
     pools.refresh(withNumbered: try store.tuningPool(of: 1, after: pools))
     // An interrupted phase may already have recorded what the augmentor has added.
     if plan.completesFirstInstructions {
-      pools = Pools(imported: pools.imported.map(InstructionDraft.init))
+      let first = plan.growth.map { pools.cache.prefix($0.instructions) } ?? pools.imported
+      pools = Pools(imported: first.map(InstructionDraft.init))
     }
   } else {
     let benchmarks = inputs.benchmarks.flatMap(\.questions.items)
-    let planned = try preparation.planInstructions(
-      preparation.readInstructions(for: models, benchmarks: benchmarks), for: models,
-      benchmarks: benchmarks)
+    let imported = try preparation.readInstructions(for: models, benchmarks: benchmarks)
+    let planned = try preparation.planInstructions(imported, for: models, benchmarks: benchmarks)
     let pool = planned.pool
     plan = planned.plan
     try await inputs.begin(run, showing: pool.lazy.flatMap(\.images).first)
     try store.setLargeValue(Fact.instructionPlan, plan)
     try AnswerKey(store: store).keep(referencesOf: pool)
-    try store.fixInputs([.instructions(pool, iteration: 1)])
+    var records = [Record.instructions(pool, iteration: 1)]
+    if let earlier = imported.earlier, let growth = plan.growth {
+      records += try store.records(of: earlier, in: pool, growth)
+    }
+    try store.fixInputs(records)
     pools.refresh(withNumbered: pool)
   }
+  if let trial = plan.growth?.lists { _ = try await run.once(Fact.listTrial) { trial } }
 
   let data = InstructionData(inputs: inputs, plan: plan, importedPools: pools)
   let method = inputs.settings.method

@@ -24,11 +24,26 @@ struct InstructionPlan: Codable, Sendable {
   var examples: [UserExample]?
   /// True if the teacher writes conversations instead of lists of short answers; otherwise nil.
   var writesConversations: Bool?
+  /// Nil unless the run grows from an earlier one.
+  var growth: Growth?
+  /// The number of images in the folder, by which a later run sees that it has more.
+  var folderImages: Int?
 
   var userExamples: UserExamples { UserExamples(examples ?? []) }
 
-  /// The follow-ups of `validation`, which join it once the teacher has answered the turns before.
-  var validationFollowUps: Int { userExamples.followUpCount(of: validation.map(\.messages)) }
+  /// Those of `validation` that are not an earlier run's.
+  var newValidation: [EvaluationQuestion] {
+    Array(validation.dropFirst(growth?.validation.count ?? 0))
+  }
+
+  /// Their follow-ups, which join `validation` once the teacher has answered the turns before.
+  var validationFollowUps: Int { userExamples.followUpCount(of: newValidation.map(\.messages)) }
+
+  /// Whether the augmentor has written this one of `validationQuestions`.
+  func isGenerated(_ question: EvaluationQuestion, item: Int) -> Bool {
+    if let earlier = growth?.validation, item < earlier.count { return earlier[item].isGenerated }
+    return item >= validation.count && !question.messages.isFollowUp
+  }
 
   var completesFirstInstructions: Bool {
     firstPoolRequests > 0 || !validationImages.isEmpty || validationFollowUps > 0
@@ -53,8 +68,12 @@ struct InstructionPlan: Codable, Sendable {
     return augmentorRequests(method, from: imported, limit: firstPoolRequests, iteration: 0)
   }
 
-  /// Only a conversation can have the examples that name no image as they are written.
-  var allowsLists: Bool { writesConversations == true || userExamples.general.isEmpty }
+  /// Only a conversation can have the examples that name no image as they are written. A teacher
+  /// that has failed its trial in the earlier run is not tried again.
+  var allowsLists: Bool {
+    growth?.lists?.isPassed != false
+      && (writesConversations == true || userExamples.general.isEmpty)
+  }
 
   /// See `Method.augmentorRequests`.
   ///
@@ -77,13 +96,19 @@ struct InstructionPlan: Codable, Sendable {
       iteration: iteration, isUsable: isUsable)
   }
 
+  /// Those of the first pool's instructions that no earlier run has answered.
+  func unanswered(_ instructions: [Instruction]) -> [Instruction] {
+    guard let answered = growth?.answeredIDs else { return instructions }
+    return instructions.filter { !answered.contains($0.id) }
+  }
+
   /// The images that may be trained on, besides those of the first pool.
   var laterImages: [Digest] { freshImages + (requests?.candidates.flatMap(\.images) ?? []) }
 
   /// Whether a plan from a run's folder, which anybody may have written, is safe to compute with.
   var isPlausible: Bool {
     let planned = requests.map { [$0.total, $0.perIteration, $0.listChecks] } ?? []
-    let counts = planned + [firstPoolRequests]
+    let counts = planned + [firstPoolRequests, growth?.instructions ?? 0, growth?.requests ?? 0]
     return counts.allSatisfy((0...TaskSettings.maxTeacherRequestsRange.upperBound).contains)
   }
 
@@ -108,7 +133,10 @@ extension Preparation {
     try checkVision(models, asked: pool, [])
 
     var plan = InstructionPlan()
-    plan.validation = imported.validation.map { EvaluationQuestion($0.instruction) }
+    let earlier = imported.earlier
+    plan.validation =
+      (earlier?.validation.map(\.asked) ?? [])
+      + imported.validation.map { EvaluationQuestion($0.instruction) }
     let evaluated = benchmarks + plan.validation
     plan.examples = imported.examples.isEmpty ? nil : imported.examples
     // The teacher's own first instructions are no examples of what the user wants.
@@ -117,13 +145,20 @@ extension Preparation {
     {
       plan.writesConversations = true
     }
+    plan.folderImages = countFolderImages(hasGeneralExamples: imported.unusedImages != nil)
+    plan.growth = earlier.map {
+      Growth(
+        answered: [], instructions: 0, requests: $0.requests, validation: $0.validation,
+        lists: $0.writesConversations == plan.writesConversations ? $0.lists : nil)
+    }
     plan.requests = try requestPlan(
       for: &pool, plan, images: imported.unusedImages?.count ?? 0,
       firstInstructions: firstInstructions,
-      evaluated: evaluated.count + plan.validationFollowUps)
+      evaluated: evaluated.count + plan.validationFollowUps, earlier: earlier)
     // An image that most instructions share, such as a legend, is on both sides on purpose.
     let given = pool.flatMap(\.images) + plan.laterImages
-    let heldOut = Set(plan.validation.flatMap(\.images)).subtracting(given)
+    let heldOut = Set(plan.validation.flatMap(\.images))
+      .subtracting(given).subtracting(earlier?.trainingImages ?? [])
     if let related = imported.related {
       removeInstructions(
         about: related.leaks(of: heldOut, among: given, read: thumbnails), &pool, &plan)
@@ -132,6 +167,7 @@ extension Preparation {
       of: (plan.requests?.candidates ?? []).lazy.map(\.instruction))
     logSelection(of: plan.requests?.perIteration ?? 0, from: candidates.count)
 
+    if let earlier { pool = grow(pool, from: earlier, &plan) }
     plan.freshImages =
       try imported.unusedImages ?? freshImages(for: pool, plan.requests, without: evaluated)
     let related = try completeValidation(of: &plan, heldOut, beside: pool, imported.related)
@@ -140,6 +176,24 @@ extension Preparation {
       among: heldOut.union(plan.validationImages),
       in: [imported.related, related].compactMap(\.self))
     return (pool, plan)
+  }
+
+  /// Adds the earlier run's answered instructions to the first pool.
+  private func grow(_ pool: [Instruction], from earlier: EarlierRun, _ plan: inout InstructionPlan)
+    -> [Instruction]
+  {
+    let grown = earlier.extending(pool)
+    let answers = earlier.answersByPrompt
+    let answered = grown.filter { settings.asksTeacher(about: $0) && answers[$0.messages] != nil }
+    plan.growth?.answered = answered.map(\.id.number)
+    plan.growth?.instructions = grown.count
+    let left = plan.requests.map { ", which leave \($0.total) requests of the limit" }
+    log.notice(
+      """
+      the run keeps \(answered.count) training answers and \(earlier.validation.count) validation \
+      questions of the earlier one\(left ?? "")
+      """)
+    return grown
   }
 
   /// Takes the instructions about these images out of the first pool and the candidates.
@@ -233,7 +287,7 @@ extension InstructionPlan {
     if hasGeneral, requests == nil {
       // Each image gets the examples for every image, and one of the others.
       let (every, others) = (examples.requests(of: .everyImage), examples.requests(of: .anyImage))
-      let images = freshImages.count + Set(pool.flatMap(\.images)).count
+      let images = freshImages.count + Set(unanswered(pool).flatMap(\.images)).count
       firstPoolRequests = images * (every.reduce(0, +) + (others.max() ?? 0))
     }
     // Without unused images, further instructions are left to later iterations, if there are any.
@@ -242,13 +296,14 @@ extension InstructionPlan {
     guard var total = requests?.total, !freshImages.isEmpty || reusesImages || hasGeneral else {
       return
     }
+    let open = unanswered(pool)
     let answers =
-      settings.requests(toAnswer: pool, under: method) + examples.followUpCount(of: pool)
+      settings.requests(toAnswer: open, under: method) + examples.followUpCount(of: open)
     let perImage = method.instructionsPerRequest
 
     // Captioned images cannot validate a student that is pretrained on them.
     let mayHoldOut = settings.data.validationSize == nil && !settings.hasPretraining
-    if mayHoldOut, !pool.allSatisfy(examples.isGeneral) {
+    if mayHoldOut, pool.contains(where: { $0.record != nil && !examples.isGeneral($0) }) {
       let missing = DataSettings.usefulValidationSize - validation.count
       // Beside lists, these requests are a larger part of the limit, but not of the cost.
       let parts = method.writesAnswers ? 4 : 8

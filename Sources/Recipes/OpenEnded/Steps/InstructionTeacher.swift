@@ -14,7 +14,7 @@ struct InstructionTeacher {
   private let inputs: RunInputs
   private let allowance: IterationAllowance
   private let examples: UserExamples
-  private let freshImages: [Digest]
+  private let plan: InstructionPlan
 
   private var method: Method { inputs.settings.method }
 
@@ -23,7 +23,7 @@ struct InstructionTeacher {
     self.inputs = inputs
     allowance = data.allowance
     examples = data.plan.userExamples
-    freshImages = data.plan.freshImages
+    plan = data.plan
   }
 
   /// Answers the tuning pool. Questions about the same image share a request, and what is still
@@ -33,7 +33,7 @@ struct InstructionTeacher {
   /// - Source: Li et al. 2023, section 3.3.1.
   func answer(_ pools: Pools, iteration: Int) async throws -> Pools {
     try await run.phase(.answering(iteration)) {
-      let asked = pools.tuning.filter(inputs.settings.asksTeacher)
+      let asked = plan.unanswered(pools.tuning.filter(inputs.settings.asksTeacher))
       try await answerInLists(asked, iteration: iteration)
 
       let listed = try run.store.listedAnswers()
@@ -67,7 +67,8 @@ struct InstructionTeacher {
     let asked = pools.cache.filter(examples.isForEveryImage)
     guard let example = asked.first else { return }
     let covered = try Set(asked.filter { try storedAnswer(to: $0) != nil }.map(\.images)).count
-    let images = Set(pools.cache.filter { $0.images.count == 1 }.flatMap(\.images) + freshImages)
+    let shown = pools.cache.filter { $0.images.count == 1 }.flatMap(\.images)
+    let images = Set(shown + plan.freshImages)
     guard covered < images.count else { return }
     await run.show(
       .notice(

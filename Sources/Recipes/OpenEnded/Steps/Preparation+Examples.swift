@@ -59,7 +59,8 @@ extension Preparation {
   func addGeneralExamples(
     _ examples: UserExamples, about images: [Digest], to imported: inout ImportedPool
   ) throws {
-    let trained = imported.instructions.flatMap(\.images)
+    let trained =
+      imported.instructions.flatMap(\.images) + (imported.earlier?.trainingImages.sorted() ?? [])
     let heldOut = Set(imported.validation.flatMap(\.images)).subtracting(trained).sorted()
     let used = Set(trained + heldOut)
     var unused = images.filter { !used.contains($0) }
@@ -100,14 +101,15 @@ extension Preparation {
   {
     // Several questions about one image say less than as many about different ones.
     let perImage = examples.requests(of: .anyImage).isEmpty ? 1 : 3
+    let earlier = imported.earlier?.validation.count ?? 0
     if let size = settings.data.validationSize {
-      let requests = max(0, size - imported.validation.count)
+      let requests = max(0, size - imported.validation.count - earlier)
       return (requests, min(images / 2, (requests + perImage - 1) / perImage))
     }
     // Examples with their own images have the other half.
     let parts = imported.instructions.isEmpty ? 1 : 2
     let limit = settings.method.maxTeacherRequests ?? .max
-    let requests = min(DataSettings.usefulValidationSize, limit / 5) / parts
+    let requests = max(0, min(DataSettings.usefulValidationSize, limit / 5) - earlier) / parts
     let held = min(images / (5 * parts), requests / perImage)
     let shown = held + Set(imported.validation.flatMap(\.images)).count
     return (min(requests, 2 * perImage * shown), held)

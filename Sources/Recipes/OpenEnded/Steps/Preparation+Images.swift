@@ -85,9 +85,10 @@ extension Preparation {
   static let comparedImagesMax = 1_000
 
   /// The groups among the images of these instructions, or of a random sample of them.
-  func relatedImages(of drafts: [InstructionDraft]) -> RelatedImages {
+  func relatedImages(of drafts: [InstructionDraft], and others: Set<Digest>) -> RelatedImages {
     var random = SeededRandom(seed: settings.method.seed, "compared instructions")
-    return RelatedImages(random.shuffled(drafts.map(\.images)).flatMap(\.self), read: thumbnails)
+    let images = random.shuffled(drafts.map(\.images)).flatMap(\.self)
+    return RelatedImages(images + others.sorted(), read: thumbnails)
   }
 
   /// - Parameter subject: what is left out, with its verb.

@@ -19,26 +19,31 @@ extension Preparation {
     let file = settings.data.instructions
     let (records, total, skipped) = try readRecords(for: models)
     var read = records
-    let images = try imagesForGeneralExamples(of: &read, models, benchmarks: benchmarks)
+    var images = try imagesForGeneralExamples(of: &read, models, benchmarks: benchmarks)
     var drafts = read.drafts
     let examples = UserExamples(read.examples)
     let repeated = removeRepetitions(from: &drafts)
+    let earlier = try earlierRun(for: read, benchmarks: benchmarks)
     if let limit = settings.data.instructionsLimit, limit < drafts.count {
       var random = SeededRandom(seed: settings.method.seed, "instructions limit")
       let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
       drafts = kept.map { drafts[$0] }
     }
-    let count = try validationCount(among: drafts, examples)
-    let related = count > 0 ? relatedImages(of: drafts) : nil
-    let (held, withheld) = try holdOut(count, of: drafts, related)
+    let given = drafts.count
+    if let earlier { withhold(for: earlier, from: &drafts, &images) }
+    let count = try validationCount(among: drafts, of: given, examples, after: earlier)
+    let trained = earlier?.trainingImages ?? []
+    let related = count > 0 ? relatedImages(of: drafts, and: trained) : nil
+    let (held, withheld) = try holdOut(count, of: drafts, related, trained: trained)
     let trainedOn = drafts.indices.filter { !withheld.contains($0) }
     var imported = ImportedPool(
       instructions: Pools(imported: trainedOn.map { drafts[$0] }).cache,
       validation: held.sorted().map { drafts[$0] }, records: total, skipped: skipped,
       repeated: repeated, related: related)
     imported.examples = read.examples
+    imported.earlier = earlier
     if let images { try addGeneralExamples(examples, about: images, to: &imported) }
-    if imported.instructions.isEmpty {
+    if imported.instructions.isEmpty, earlier == nil {
       throw PreparationError.noInstructions(file: file, first: skipped.records.first)
     }
     log.notice(
@@ -107,14 +112,18 @@ extension Preparation {
   }
 
   /// How many of the instructions are held out. Their follow-ups are held out with them.
-  private func validationCount(among drafts: [InstructionDraft], _ examples: UserExamples) throws
-    -> Int
-  {
-    var count = settings.data.validationSize(of: drafts.count)
+  ///
+  /// - Parameter given: their number, with those that are in the earlier validation set.
+  private func validationCount(
+    among drafts: [InstructionDraft], of given: Int, _ examples: UserExamples,
+    after earlier: EarlierRun?
+  ) throws -> Int {
+    var count = settings.data.validationSize(of: given)
     if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
       let turns = drafts.count + examples.followUpCount(of: drafts.lazy.map(\.instruction))
       count = min(count, limit / 5 * drafts.count / max(1, turns))
     }
+    count = max(0, count - (earlier?.validation.count ?? 0))
     // The examples that name no image make up the rest.
     if !examples.general.isEmpty { return min(count, drafts.count) / 2 }
     if count > drafts.count / 2, !drafts.isEmpty {
@@ -142,10 +151,16 @@ extension Preparation {
   }
 
   /// The indices of the validation instructions, and of all that are not trained on.
-  private func holdOut(_ count: Int, of drafts: [InstructionDraft], _ related: RelatedImages?)
-    throws -> (selected: Set<Int>, withheld: Set<Int>)
-  {
-    let trainedBefore = try settings.imagesKnownToStudent()
+  ///
+  /// - Parameter trained: the images of an earlier run's answers.
+  private func holdOut(
+    _ count: Int, of drafts: [InstructionDraft], _ related: RelatedImages?, trained: Set<Digest>
+  ) throws -> (selected: Set<Int>, withheld: Set<Int>) {
+    let groups = Set(trained.compactMap { related?.group(of: $0) })
+    let alike = drafts.lazy.flatMap(\.images).filter {
+      !groups.isEmpty && related?.group(of: $0).map(groups.contains) == true
+    }
+    let trainedBefore = try settings.imagesKnownToStudent().union(trained).union(alike)
     let split = ComdOpenEndedRules.validation(
       count, of: drafts, seed: settings.method.seed, trainedBefore: trainedBefore
     ) { related?.group(of: $0) }

@@ -18,27 +18,31 @@ extension Preparation {
   ///   - pool: all of the user's instructions; afterwards, those of the first iteration.
   ///   - images: how many the examples for every image have yet to be asked about.
   ///   - evaluated: the items of the validation set and the evaluation sets.
+  ///   - earlier: its requests count toward the limit, and its answers take no others.
   /// - Returns: nil if there is no limit.
   /// - Throws: `PreparationError` if the limit leaves too little for training.
   func requestPlan(
     for pool: inout [Instruction], _ plan: InstructionPlan, images: Int, firstInstructions: Int?,
-    evaluated: Int
-  ) throws
-    -> RequestPlan?
-  {
+    evaluated: Int, earlier: EarlierRun?
+  ) throws -> RequestPlan? {
     guard let limit = settings.method.maxTeacherRequests else { return nil }
     var available = try requestsForTraining(
-      of: limit, firstInstructions: firstInstructions, evaluated: evaluated)
+      of: limit, firstInstructions: firstInstructions, evaluated: evaluated,
+      earlier: earlier?.requests ?? 0)
     var checks = 0
     let examples = plan.userExamples
-    if plan.allowsLists, asksForLists(about: pool, plan, within: available) {
-      available -= try min(available / 2, previewedAnswers(listedIn: pool))
-      checks = min(available / 4, settings.method.requestsForListTrial)
+    let answers = earlier?.answersByPrompt ?? [:]
+    let open = earlier == nil ? pool : pool.filter { answers[$0.messages] == nil }
+    if plan.allowsLists, asksForLists(about: open, like: pool, plan, within: available) {
+      available -= try min(available / 2, previewedAnswers(listedIn: open))
+      let isTested = plan.growth?.lists != nil
+      checks = isTested ? 0 : min(available / 4, settings.method.requestsForListTrial)
     }
     let perImage = examples.requests(of: .everyImage).reduce(0, +)
     let shown = images + Set(pool.lazy.flatMap(\.images)).count
     let forEveryImage = min((available - checks) / 2, perImage * shown)
-    var (first, later) = divide(available - checks - forEveryImage, among: pool, examples)
+    var (first, later) = divide(available - checks - forEveryImage, among: pool, open, examples)
+    later.limit = limit
     later.total = available - checks
     later.listChecks = checks
     if first.count < pool.count {
@@ -56,11 +60,12 @@ extension Preparation {
 
   /// Says so in a notice if the settings allow lists, but the instructions do not.
   private func asksForLists(
-    about pool: [Instruction], _ plan: InstructionPlan, within requests: Int
+    about open: [Instruction], like pool: [Instruction], _ plan: InstructionPlan,
+    within requests: Int
   ) -> Bool {
     let method = settings.method
     guard method.usesAnswerLists else { return false }
-    let asked = pool.filter(settings.asksTeacher)
+    let asked = open.filter(settings.asksTeacher)
     let lists = method.questionLists(of: asked).count
     let writesLists =
       asked.count < requests
@@ -87,16 +92,20 @@ extension Preparation {
   }
 
   /// The instructions of the first iteration, and the plan for the others.
-  private func divide(_ requests: Int, among pool: [Instruction], _ examples: UserExamples)
-    -> (first: [InstructionDraft], plan: RequestPlan)
-  {
+  ///
+  /// - Parameter open: those of the pool that no earlier run has answered.
+  private func divide(
+    _ requests: Int, among pool: [Instruction], _ open: [Instruction], _ examples: UserExamples
+  ) -> (first: [InstructionDraft], plan: RequestPlan) {
     // Follow-ups take their part of the requests.
-    let followUps = examples.followUpCount(of: pool)
+    let followUps = examples.followUpCount(of: open)
     let turns =
-      followUps == 0 ? 1 : followUps + settings.requests(toAnswer: pool, under: settings.method)
+      followUps == 0 ? 1 : followUps + settings.requests(toAnswer: open, under: settings.method)
     let share = requests * (turns - followUps) / turns
+    let paid = open.count == pool.count ? nil : Set(open.map(\.messages))
     return settings.method.plan(share, for: pool.map(InstructionDraft.init)) {
       !settings.asksTeacher(about: $0.instruction) || examples.isForEveryImage($0.instruction)
+        || paid?.contains($0.instruction.messages) == false
     }
   }
 
@@ -105,9 +114,10 @@ extension Preparation {
   /// - Parameters:
   ///   - firstInstructions: the requests for them; nil if they are sent already, or not needed.
   ///   - evaluated: the items of the validation set and the evaluation sets.
+  ///   - earlier: the requests for the answers of the run from which this one grows.
   /// - Throws: `PreparationError` if that is too little.
-  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws
-    -> Int
+  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int, earlier: Int = 0)
+    throws -> Int
   {
     let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
     let first = firstInstructions ?? generated?.asked ?? 0
@@ -116,11 +126,18 @@ extension Preparation {
     let previewed = InputTrial.images + (settings.method.writesAnswers ? 1 : 0)
     let wasted = try store.hasFixedInputs() ? 0 : max(0, answered - first - previewed)
     let reserved = settings.spareTeacherRequests + settings.previewAnswers
-    let left = limit - reserved - wasted - first - evaluated
+    let left = limit - reserved - wasted - first - evaluated - earlier
     let method = settings.method
     let least = Self.perIterationMin * method.iterations + method.requestsReservedForJudge
     let missing = least - left
     if missing <= 0 { return left }
+    if earlier > 0 {
+      throw PreparationError.model(
+        path: "method.max_teacher_requests",
+        what: "\(limit) leaves no requests for new answers, because it includes \(earlier) for the "
+          + "earlier run's answers, and \(evaluated) for validation and evaluation: raise it to at "
+          + "least \(max(limit + 2 * missing, limit + limit / 2))")
+    }
     throw PreparationError.model(
       path: "method.max_teacher_requests",
       what: "\(limit) leaves too few requests for \(settings.method.iterations) iterations, after "

@@ -53,9 +53,11 @@ extension RunStore {
   func teacherAnswers(to instructions: some Sequence<Instruction>) throws -> [AnsweredInstruction] {
     let listed = try listedAnswers()
     let replies = try results(of: .teacherAnswers)
+    let truncated: Set<Int64> = try largeValue(Fact.truncatedEarlierAnswers) ?? []
     return instructions.compactMap { instruction in
       if let answer = listed[instruction.id] {
-        return AnsweredInstruction(instruction, answer: answer)
+        return AnsweredInstruction(
+          instruction, answer: answer, isTruncated: truncated.contains(instruction.id.number))
       }
       return replies[instruction.id.jobIndex].map { reply in
         AnsweredInstruction(

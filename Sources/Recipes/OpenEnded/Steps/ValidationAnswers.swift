@@ -27,11 +27,7 @@ struct ValidationAnswers {
     }
 
     /// The question as an instruction, in which form the judge is given it.
-    var instruction: Instruction {
-      Instruction(
-        id: InstructionID(Int64(item)), messages: asked.messages, type: asked.type ?? .conversation,
-        lineage: .imported(record: "", turn: 0))
-    }
+    var instruction: Instruction { asked.instruction(id: InstructionID(Int64(item))) }
   }
 
   /// What the judge has found about one of `Row.undecided`.
@@ -117,5 +113,13 @@ struct ValidationAnswers {
         rows[index].question.matched = question.matched?.map { $0.text == text ? judged : $0 }
       }
     }
+  }
+}
+
+extension EvaluationQuestion {
+  func instruction(id: InstructionID) -> Instruction {
+    Instruction(
+      id: id, messages: messages, type: type ?? .conversation,
+      lineage: .imported(record: RunReport.validationSet, turn: 0))
   }
 }

@@ -202,6 +202,22 @@ extension DefaultValue<TaskSettings.Resolution> {
 
 // MARK: - Method
 
+extension DefaultValue<MethodPreset> {
+  /// With the standard prompts, SmolVLM-500M writes answers or single words, and not instructions.
+  /// The built-in models, which are smaller still, follow no prompt.
+  static let preset = chosen(
+    """
+    standard; small-teacher for a local teacher of 100 million to a billion parameters, unless you \
+    set \(key: "prompts")
+    """
+  ) { context in
+    guard context.settings.endpoints[.teacher] == nil, !context.isGiven("prompts"),
+      let count = try? context.environment.parameterCount(context.settings.models.teacher.path)
+    else { return .standard }
+    return (100_000_000..<1_000_000_000).contains(count) ? .smallTeacher : .standard
+  }
+}
+
 extension DefaultValue<Int> {
   private static let requestsForSingleAnswers = 2_000
   /// A list costs about four times as much as a single answer, and about half of these requests are

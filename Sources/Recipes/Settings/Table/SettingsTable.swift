@@ -204,7 +204,7 @@ public struct SettingsTable: Sendable {
   // MARK: Method
 
   public let preset = Setting<MethodPreset>(
-    "method.preset", .oneOf, in: .member(\.method.preset), for: [.instructions],
+    "method.preset", .oneOf, in: .member(\.method.preset), for: [.instructions], default: .preset,
     flag: SettingFlag("preset", "name", in: .instructions),
     help: """
       `paper` has the method and the hyperparameters of the paper, which are meant for a 7B \

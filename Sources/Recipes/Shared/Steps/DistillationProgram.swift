@@ -171,7 +171,7 @@ package final class DistillationProgram: RunProgram {
   private var nextRunAdvice: String {
     """
     To train a student on more answers, rerun the command with a higher limit, another --dir and \
-    `--results-from \(shellWord(store.folder))`, which reuses the answers to identical requests
+    `--results-from \(shellWord(store.folder))`, which reuses these answers
     """
   }
 

@@ -17,7 +17,7 @@ package protocol Recipe: Sendable {
   /// Whether a run that has finished continues if it is started with a higher limit or more data.
   var isIncremental: Bool { get }
 
-  /// Copies what a person has decided in the run that `--results-from` names.
+  /// Copies what the recipe needs of the run that `--results-from` names, besides its ledger.
   func importDecisions(from earlier: RunStore, into store: RunStore) throws
 
   /// Reads the training data and plans the run for a preview, without sending a request.

@@ -103,7 +103,8 @@ extension Method {
     let images = imagesByUse(fresh: fresh, in: pools, seed: seed)
     let sourcesMax = newInstructionsMax(pool: pools.cache.count, images: images.count)
     return listRequests(
-      from: sources.prefix(sourcesMax), about: images, limit: limit, withAnswers: writesAnswers)
+      from: sources.prefix(sourcesMax), about: pools.twoPasses(over: images, iteration: iteration),
+      limit: limit, withAnswers: writesAnswers)
   }
 
   /// The most instructions that one phase adds to a pool of this size: two lists with answers about

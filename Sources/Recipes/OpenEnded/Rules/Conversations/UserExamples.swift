@@ -151,7 +151,7 @@ extension Method {
     let forAugmentor = rest * own / max(1, own + anyImage)
     let dealt = available.deal(
       over: images.filter { !shown.contains($0) }, then: images.filter(shown.contains),
-      besides: Set(sources.map(\.messages)), requests: limit - forAugmentor, seed: seed)
+      besides: Set(pools.cache.map(\.messages)), requests: limit - forAugmentor, seed: seed)
     return dealt.compactMap { draft in
       sourceIDs[draft.instruction.messages.withPlaceholders].map { source in
         var copy = draft

@@ -122,12 +122,13 @@ extension Method {
     let remaining = limit.map { $0 - separate.count - separate.map(\.sources.count).reduce(0, +) }
 
     let taken = min(images.count, separate.count { $0.images.count == 1 })
-    let order = Array(images[taken...] + images[..<taken])
+    let order = pools.twoPasses(
+      over: Array(images[taken...] + images[..<taken]), iteration: iteration)
     var filler = ConversationFiller(
       sources: sources.compactMap { source in turns(like: source).map { (source, $0) } }[...],
       examples: examples, pools: pools, capacity: answersPerRequest)
     var requests = separate
-    for image in order + order where requests.count - separate.count < remaining ?? .max {
+    for image in order where requests.count - separate.count < remaining ?? .max {
       if let request = filler.request(about: image, index: requests.count) {
         requests.append(request)
       }
@@ -153,6 +154,12 @@ private struct ConversationFiller {
     self.capacity = capacity
     for instruction in pools.cache where instruction.images.count == 1 {
       let isForEveryImage = examples.isForEveryImage(instruction)
+      // What was written for the first pool stands for its example.
+      if case .augmented(let id, 0) = instruction.lineage, !isForEveryImage,
+        let turns = pools[id].flatMap(examples.turns)
+      {
+        asked[instruction.images[0], default: []].insert(turns.map(\.text))
+      }
       guard isForEveryImage || instruction.record != nil,
         let turns = examples.turns(like: instruction)
       else { continue }

@@ -162,6 +162,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var lists: ListTrial?
   /// The skills in which its own yes-or-no questions mostly have the answer yes; absent if none.
   public var lopsidedSkills: [YesShare]?
+  /// Absent unless the run has grown from an earlier one.
+  public var earlierStudent: EarlierStudent?
   /// How the student's resolution was chosen.
   public var input: InputTrial?
 

@@ -4,7 +4,7 @@ import ComdMessages
 // The names under which the recipes store a run's inputs and figures for its report.
 extension Fact {
   /// The digest of each setting and input file that the run was started with.
-  static let pinned = "pinned"
+  package static let pinned = "pinned"
   static let config = "config_sha256"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
@@ -18,6 +18,10 @@ extension Fact {
   package static let instructionPlan = "instruction_plan"
   /// True if `--results-from` has filled the ledger before the run started.
   package static let hasImportedResults = "has_imported_results"
+  /// The `EarlierRun` that `--results-from` has named, and the numbers of the instructions whose
+  /// answer from it was truncated.
+  package static let earlierRun = "earlier_run"
+  package static let truncatedEarlierAnswers = "truncated_earlier_answers"
   /// The instruction file's short answers.
   package static let answerKey = "answer_key"
   /// The `ListTrial` of the teacher.

@@ -17,6 +17,8 @@ package struct ImportedPool {
   package var examples: [UserExample] = []
   /// If some examples name no image: the images that neither set uses yet, in their order of use.
   package var unusedImages: [Digest]?
+  /// The run from which this one grows. Its answers and questions are not among the others.
+  package var earlier: EarlierRun?
 
   package init(
     instructions: [Instruction], validation: [InstructionDraft], records: Int,
