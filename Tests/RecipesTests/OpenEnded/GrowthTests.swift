@@ -32,7 +32,7 @@ struct GrowthTests {
       }
       result.text = kind == .conversations ? "[\(objects.joined(separator: ","))]" : "No."
     } else if job.label.array == .teacherAnswers, job.label.index % 3 == 0 {
-      result.stop = .length
+      result.stop = .maxTokens
     } else if job.label.array == .listTrial {
       result.text = ""
     }

@@ -231,7 +231,8 @@ struct InstructionForecast {
     let given = given
     let added = added
     let later = later
-    let checks = plan.growth?.lists == nil ? min(lists?.answers ?? 0, method.requestsForListTrial) : 0
+    let checks =
+      plan.growth?.lists == nil ? min(lists?.answers ?? 0, method.requestsForListTrial) : 0
 
     // The instructions about one image form one sample, in which they share its tokens.
     let images = Set(first.lazy.flatMap(\.images) + firstPoolLists.flatMap(\.images)).count

@@ -118,7 +118,8 @@ extension InstructionVerdict {
     return scores.compactMap { score, name in
       score.map {
         "On \($0.questions) of the earlier run's questions, that student's \(name) was "
-          + String(format: "%.1f, and this one's is %.1f", 100 * $0.before.value, 100 * $0.after.value)
+          + String(
+            format: "%.1f, and this one's is %.1f", 100 * $0.before.value, 100 * $0.after.value)
           + " (a gain of \($0.change.range))."
       }
     }

@@ -14,8 +14,9 @@ public struct EarlierRun: Codable, Sendable {
     public var images: Int?
     public var limit: Int?
 
-    public init(teacher: Digest?, prompts: String?, instructions: String?, images: Int?, limit: Int?)
-    {
+    public init(
+      teacher: Digest?, prompts: String?, instructions: String?, images: Int?, limit: Int?
+    ) {
       self.teacher = teacher
       self.prompts = prompts
       self.instructions = instructions

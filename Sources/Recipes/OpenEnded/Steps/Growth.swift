@@ -1,3 +1,4 @@
+import ComdCoordinatorRuntime
 import ComdData
 import ComdMessages
 import ComdOpenEndedRules
