@@ -123,7 +123,8 @@ package struct EvaluatedModel: Sendable {
     }
     let wording = item.prompt(PromptStyle(modelType: modelType))
     let prompt = template.prefilling(
-      template.prompt([.user(wording.text, images: images.map(\.digest))], system: system),
+      template.prompt(
+        item.messages(asking: wording.text, images: images.map(\.digest)), system: system),
       with: wording.answerPrefix)
     @Sendable func ask(_ form: ReplyForm?, maxTokens: Int) async throws -> JobOutcome? {
       guard let form else { return nil }

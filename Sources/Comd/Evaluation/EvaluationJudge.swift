@@ -203,7 +203,8 @@ package struct EvaluationJudge: Sendable {
   {
     let images = try item.inputImages(in: folder)
     let instruction = Instruction(
-      id: InstructionID(Int64(number)), images: images.map(\.digest), text: item.question,
+      id: InstructionID(Int64(number)),
+      messages: item.messages(asking: item.question, images: images.map(\.digest)),
       type: .conversation, lineage: .imported(record: item.name, turn: 0))
     return Comparison(
       answers: AnswerPair(instruction, teacher: item.expected.references[0], student: answer),

@@ -1,5 +1,5 @@
 import ComdBasics
-import ComdMessages
+public import ComdMessages
 import Foundation
 
 /// The ground truth that an answer is compared with.
@@ -36,6 +36,8 @@ public struct EvaluationItem: Hashable, Sendable {
   public var question: String
   /// The parts of a benchmark's question; nil for a question that is asked as it is written.
   public var source: BenchmarkQuestion?
+  /// The earlier turns of a conversation, without the images.
+  public var history: [Message<Digest>] = []
   public var expected: ExpectedAnswer
   /// The columns of the result table in which the item counts.
   public var categories: [String]
@@ -54,6 +56,12 @@ public struct EvaluationItem: Hashable, Sendable {
     self.expected = expected
     self.categories = categories
     self.source = source
+  }
+
+  /// The conversation that ends with this wording of the question. Its first turn has the images.
+  public func messages(asking text: String, images: [Digest]) -> [Message<Digest>] {
+    let turns = history + [.user(text)]
+    return [.user(history.first?.text ?? text, images: images)] + turns.dropFirst()
   }
 }
 

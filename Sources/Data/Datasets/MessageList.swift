@@ -228,16 +228,10 @@ struct MessageList {
     let choices = try choices(of: record)
     for choice in choices { try budget.spend(choice) }
     if !choices.isEmpty { question = withChoices(question, choices) }
-    // Alpaca's earlier turns.
-    let history = record["history"]?.list ?? []
-    try RecordLimit.messages.check(2 * history.count)
-    for pair in history {
-      guard let texts = pair.list?.compactMap(\.text), texts.count == 2 else {
-        throw .unexpected("history", "a list of [question, answer] pairs")
-      }
-      for text in texts { try budget.spend(text) }
-      entries.append(Entry(message: .user(texts[0])))
-      entries.append(Entry(message: .assistant(trimmedAnswer(texts[1])), isContext: true))
+    for (asked, answer) in try record.history() {
+      for text in [asked, answer] { try budget.spend(text) }
+      entries.append(Entry(message: .user(asked)))
+      entries.append(Entry(message: .assistant(trimmedAnswer(answer)), isContext: true))
     }
     entries.append(Entry(message: .user(question)))
     if let answer = try reference(of: record, choices: choices) {
@@ -297,5 +291,19 @@ private func knownRole(_ name: String) -> Message<String>.Role? {
   case "gpt", "assistant", "chatgpt", "bing", "bard", "model": .assistant
   case "system", "developer": .system
   default: nil
+  }
+}
+
+extension JSONValue {
+  /// A record's earlier turns, in Alpaca's format.
+  func history() throws(DataProblem.Kind) -> [(question: String, answer: String)] {
+    let pairs = self["history"]?.list ?? []
+    try RecordLimit.messages.check(2 * pairs.count)
+    return try pairs.map { pair throws(DataProblem.Kind) in
+      guard let texts = pair.list?.compactMap(\.text), texts.count == 2 else {
+        throw .unexpected("history", "a list of [question, answer] pairs")
+      }
+      return (texts[0], texts[1])
+    }
   }
 }

@@ -14,7 +14,7 @@ extension RecordLimit {
 /// Reads questions with their answers. `image`, `category` and `id` are optional.
 ///
 /// - JSON Lines, or an array: `{"image", "question", "answer", "category"}`. Several references are
-///   a list, which may also be called `answers`.
+///   a list, which may also be called `answers`. A follow-up has its earlier turns in `history`.
 /// - CSV with these columns. Rows that differ only in their answer are one question.
 public func readExactMatch(at file: String) throws(DataProblem) -> EvaluationSet {
   var bytes = BufferedFile(file)
@@ -35,10 +35,15 @@ private func item(of record: JSONValue, number: Int) throws(DataProblem.Kind) ->
     try add(record.text(field), to: &references)
   }
   if references.isEmpty { throw .missing(field) }
-  return EvaluationItem(
+  var item = EvaluationItem(
     name: record["id"]?.name ?? String(number), image: try record.image(in: ["image"]),
     question: question, expected: .exact(references),
     categories: record["category"]?.text.map { [$0] } ?? [])
+  for (asked, answer) in try record.history() {
+    item.history += [.user(try checkedQuestion(asked)), .assistant(trimmedAnswer(answer))]
+  }
+  try RecordLimit.textBytes.check(item.history.reduce(0) { $0 + $1.text.utf8.count })
+  return item
 }
 
 /// Rows of a question, an answer, an image, an id and a category.

@@ -39,6 +39,19 @@ struct EvaluationSetTests {
     ) { try readExactMatch(at: bad) }
   }
 
+  @Test("of follow-ups has their earlier turns, with the image in the first")
+  func history() throws {
+    let file = try folder.write(
+      "chat.jsonl",
+      #"{"image": "1.jpg", "history": [["Who?", "A dog."]], "question": "Where?", "answer": "x"}"#)
+    let item = try #require(try readExactMatch(at: file).items.first)
+    let image = Digest(hashing: "image".utf8)
+    #expect(
+      item.messages(asking: item.question, images: [image]) == [
+        .user("Who?", images: [image]), .assistant("A dog."), .user("Where?"),
+      ])
+  }
+
   @Test("of ScienceQA in JSON Lines takes its columns from meta, or from problems.json beside it")
   func scienceQALines() throws {
     try folder.write(

@@ -77,10 +77,14 @@ extension Preparation {
         }
         let prompts = types.map { all[place].prompt(PromptStyle(modelType: $0)) }
         for text in Set(prompts.map { $0.text + ($0.answerPrefix ?? "") }).sorted() {
-          if let problem = tooLong([.user(text, images: images)], for: models) { throw problem }
+          let messages = all[place].messages(asking: text, images: images)
+          if let problem = tooLong(messages, for: models) { throw problem }
         }
         let questions = prompts.map {
-          EvaluationQuestion(images: images, text: $0.text, answerPrefix: $0.answerPrefix)
+          var question = EvaluationQuestion(
+            images: images, text: $0.text, answerPrefix: $0.answerPrefix)
+          question.messages = all[place].messages(asking: $0.text, images: images)
+          return question
         }
         places.append(place)
         student.append(questions[0])
