@@ -30,6 +30,7 @@ nav:
       - Tutorial: tutorial.md
       - Troubleshooting: troubleshooting.md
   - Guides:
+      - Alt text and conversations: alt-text.md
       - Open-ended distillation: open-ended.md
       - A student for one task: tasks.md
       - Labeling: labeling.md

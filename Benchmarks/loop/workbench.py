@@ -12,13 +12,13 @@ import shutil
 import sqlite3
 import statistics
 import subprocess
-import threading
 from typing import NamedTuple
 
 import benchmarks
 import list_stand_in
 import mixed
 import stand_in
+from shared_features import sharing_features
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
@@ -187,7 +187,7 @@ class Workbench:
         teacher = list_stand_in.ListStandIn(self.teacher)
         before = cpu_minutes()
         try:
-            with stand_in.serving(teacher, self.port), self._sharing_features(folder):
+            with stand_in.serving(teacher, self.port), sharing_features(self.features, folder):
                 self.call("run", "--dir", folder, *options)
         finally:
             write_lines(self.work / f"{name}.usage.jsonl", [teacher.usage], mode="a")
@@ -266,32 +266,3 @@ class Workbench:
         )
         scores = {score["scored_by"]: score for score in map(json.loads, output.splitlines())}
         return {key: scores["reply"][key] for key in ("accuracy", "interval", "unreadable")}
-
-    @contextlib.contextmanager
-    def _sharing_features(self, run_folder):
-        """Links the files of a run's feature cache with ours, because the run deletes its own."""
-        cache = run_folder / "workers/shared/features"
-        finished = threading.Event()
-        linked = set()
-
-        def link_new_files(source, target):
-            for path in source.glob("[0-9a-f]" * 64):
-                if path.name not in linked:
-                    with contextlib.suppress(FileExistsError):
-                        os.link(path, target / path.name)
-                    linked.add(path.name)
-
-        def share():
-            while not finished.wait(1):
-                # The cache exists only while a worker runs.
-                with contextlib.suppress(FileNotFoundError):
-                    link_new_files(self.features, cache)
-                    link_new_files(cache, self.features)
-
-        thread = threading.Thread(target=share)
-        thread.start()
-        try:
-            yield
-        finally:
-            finished.set()
-            thread.join()

@@ -38,7 +38,7 @@ package struct RootCommand: AsyncParsableCommand {
         name: "Run",
         subcommands: [
           Init.self, RunCommand.self, Label.self, ReviewCommand.self, Report.self,
-          ShowInstruction.self,
+          ShowInstruction.self, Prompts.self,
         ]),
       CommandGroup(name: "Cluster", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(

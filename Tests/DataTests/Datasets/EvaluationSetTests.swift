@@ -45,7 +45,7 @@ struct EvaluationSetTests {
       "chat.jsonl",
       #"{"image": "1.jpg", "history": [["Who?", "A dog."]], "question": "Where?", "answer": "x"}"#)
     let item = try #require(try readExactMatch(at: file).items.first)
-    let image = Digest(hashing: "image".utf8)
+    let image = Digest(words: (1, 2, 3, 4))
     #expect(
       item.messages(asking: item.question, images: [image]) == [
         .user("Who?", images: [image]), .assistant("A dog."), .user("Where?"),

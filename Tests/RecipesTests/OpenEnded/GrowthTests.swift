@@ -1,3 +1,4 @@
+import ClusterFixtures
 import ComdData
 import ComdMessages
 import ComdOpenEndedRules

@@ -84,7 +84,8 @@ struct RunCommand: AsyncParsableCommand {
 struct OtherResults: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Reuse another run's answers wherever models, prompts and seeds match. They count toward "
+      "Reuse another run's answers wherever models, prompts and seeds match. With more data or a "
+        + "higher limit, an open-ended run keeps all answers of a finished one. They count toward "
         + "--max-teacher-requests.",
       valueName: "run"))
   var resultsFrom: String?

@@ -281,7 +281,7 @@ struct Augmentor {
 
   /// A run with several iterations passes unused requests on to the next one instead.
   private func report(unused: Int, of limit: Int) async {
-    guard 4 * unused > limit else { return }
+    guard 4 * unused > limit, unused >= 10 else { return }
     await run.show(
       .notice(
         "\(unused) requests of the limit stay unused, because there are too few new instructions: "

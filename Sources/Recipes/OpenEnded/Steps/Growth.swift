@@ -36,8 +36,11 @@ extension RunStore {
     let plan = try instructionPlan()
     let iterations = try iterationsWithInstructions()
     let pool = try iterations.flatMap { try instructions(iteration: $0) }
-    // The user's own answers are in the user's file.
-    let accepted = try Set(TrainingAnswers(in: self).all.map(\.instruction.id))
+    let training = try TrainingAnswers(in: self)
+    // Only 4.0 and earlier have finished without a record of the accepted answers. They could cut
+    // an answer in a list short, so such a run passes on nothing but its replies.
+    let hasOldLists = try training.accepted.isEmpty && !listedAnswers().isEmpty
+    let accepted = Set(hasOldLists ? [] : training.all.map(\.instruction.id))
     let answers = try teacherAnswers(to: pool.filter { accepted.contains($0.id) })
     let limit = try plan.requests.flatMap { try $0.limit ?? SpendingLimits(of: self).maxRequests }
     var earlier = try EarlierRun(
@@ -118,6 +121,14 @@ extension Preparation {
     guard own.exceed(earlier.inputs) else { return nil }
     guard own.teacher == earlier.inputs.teacher, own.prompts == earlier.inputs.prompts else {
       log.notice("the earlier run had another teacher or other prompts, so this one starts anew")
+      return nil
+    }
+    if earlier.answers.isEmpty {
+      log.warning(
+        """
+        this run starts anew, because the earlier one has no answers of the teacher that it can \
+        keep. If comd 4.0 made that run, first repeat it with its own limit and --results-from
+        """)
       return nil
     }
 

@@ -22,7 +22,8 @@ package struct ValidationSet {
   var groups: [Int?]
   /// How the student is asked: with the images, and perhaps also without them, or with others.
   var studentSubjects: [EvaluationSubject]
-  /// After all questions, the control is asked these again, with images of the same kind.
+  /// After all questions, the control is asked these again, with images of the same kind. It skips
+  /// those that are not scored.
   var matchedItems: [Int] = []
   var request: Request
   /// It may throw if the teacher's replies show that the run should not continue.
@@ -135,7 +136,9 @@ package struct Evaluator {
       let count = evaluation.subject == .teacher ? try validation.teacherCount?() : nil
       let repeated = evaluation.subject == .studentControl ? validation.matchedItems : []
       let items = Array(0..<(count ?? validation.count)) + repeated
-      return Requests(array, count: items.count) { index in
+      let scored = repeated.isEmpty ? [:] : try teacherCredits(on: validation)
+      let indices = items.indices.filter { $0 < validation.count || scored[items[$0]] != nil }
+      return Requests(array, for: indices, index: { $0 }) { index in
         "\(items[index] + 1) of \(RunReport.validationSet)"
       } request: { item in
         validation.request(item, evaluation.subject, evaluation.model, iteration)
@@ -149,6 +152,12 @@ package struct Evaluator {
         item: item, of: questions, at: evaluation.set, by: evaluation.subject,
         model: evaluation.model, iteration: iteration)
     }
+  }
+
+  private func teacherCredits(on validation: ValidationSet) throws -> [Int: Double] {
+    let replies = try run.store.results(
+      of: .evaluation(.teacher, set: inputs.validationIndex, iteration: 0))
+    return try validation.score(replies, .teacher, 0, replies).credits
   }
 
   private func score(_ evaluation: Evaluation, iteration: Int) async throws {

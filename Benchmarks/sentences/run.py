@@ -1,0 +1,231 @@
+#!/usr/bin/env python3
+"""Distills sentences and conversations on Flickr8k photographs: see README.md."""
+
+import argparse
+import collections
+import json
+import pathlib
+from collections.abc import Iterator
+from typing import Any
+
+import scores
+from bench import (
+    HERE,
+    NEW_TOKENS,
+    QUESTIONS,
+    STUDENT,
+    TILE,
+    Bench,
+    Question,
+    read_lines,
+    write_lines,
+)
+from captions import Photograph
+from stand_in import StandIn
+
+TEACHER = "HuggingFaceTB/SmolVLM-500M-Instruct"
+REQUESTS = 600
+# Fixed, so that an interrupted run can resume.
+PORT = 8107
+# For a million input and output tokens.
+PRICES = (2.5, 10)
+
+Result = dict[str, Any]
+
+
+def real(bench: Bench) -> Iterator[Result]:
+    """Two students of the real teacher, whose answers to other photographs are the references."""
+    names = bench.split[bench.part]
+    teacher = bench.with_one_tile(TEACHER)
+    rows = [bench.examples[index % len(bench.examples)] for index in range(len(names))]
+    asked = [Question(name, bench.alt_text["question"]) for name in names]
+    openings = [Question(name, row["question"]) for name, row in zip(names, rows, strict=True)]
+    asked += openings + [
+        Question(opening.image, row["follow-up"], ((opening.text, answer),))
+        for opening, row, answer in zip(openings, rows, bench.ask(teacher, openings), strict=True)
+        if row["follow-up"]
+    ]
+    references = [[answer] for answer in bench.ask(teacher, asked)]
+    images = [question.image for question in asked]
+    before = scores.rouge_l(bench.ask(bench.with_one_tile(STUDENT), asked), references)
+
+    for seed in (1, 2):
+        # With a higher limit, the second run grows from the first, and so reuses all its answers.
+        report = bench.train(
+            f"real-{seed}",
+            *("--teacher", TEACHER, "--teacher-resolution", TILE, "--max-new-tokens", NEW_TOKENS),
+            *("--images", bench.photos(400), "--instructions", QUESTIONS),
+            *("--max-teacher-requests", REQUESTS + seed - 1),
+            *(("--seed", seed, "--results-from", bench.work / "real-1") if seed > 1 else ()),
+        )
+        student = bench.work / f"real-{seed}/student"
+        after = scores.rouge_l(bench.ask(student, asked), references)
+        control = scores.rouge_l(bench.ask(student, bench.with_other_images(asked)), references)
+        figures = {"before": before, "after": after, "control": control}
+        figures |= {"gain": after - before, "over_control": after - control}
+        yield {
+            "run": f"real-{seed}",
+            "answers": training_answers(report),
+            "questions": len(asked),
+            "rouge_l": {name: scores.estimate(each, images) for name, each in figures.items()},
+        }
+
+
+class StandInRuns:
+    """Runs of the stand-in, and the scores of their students."""
+
+    def __init__(self, bench: Bench) -> None:
+        self.bench = bench
+        self.names = bench.split[bench.part]
+        self.known = {
+            name: Photograph(bench.captions[name]) for name in bench.split["train"] + self.names
+        }
+
+    def log(self, name: str) -> pathlib.Path:
+        return self.bench.work / f"{name}.requests.jsonl"
+
+    def train(self, name: str, *options: object) -> Result:
+        """Previews a run, and then trains its student."""
+        bench = self.bench
+        photographs = {bench.images / image: self.known[image] for image in bench.split["train"]}
+        preview = bench.work / f"{name}.preview.json"
+        with StandIn(photographs, self.log(name)).serving(PORT) as url:
+            options += ("--teacher", url, "--teacher-price", ",".join(map(str, PRICES)))
+            if not preview.exists():
+                folder = bench.work / name
+                preview.write_text(
+                    bench.call("run", "--dir", folder, *options, "--preview", "--json")
+                )
+            report = bench.train(name, *options)
+        requests = read_lines(self.log(name))
+        cost = sum(
+            PRICES[0] * request["prompt_tokens"] + PRICES[1] * request["completion_tokens"]
+            for request in requests
+        )
+        return {
+            "run": name,
+            "answers": training_answers(report),
+            "requests": len(requests),
+            "cost": round(cost / 1e6, 3),
+            "previewed_cost": round(read_lines(preview)[-1]["teacher_cost"], 3),
+        }
+
+    def on_photos(self, name: str, count: int, *options: object) -> Result:
+        return self.train(
+            name,
+            *("--images", self.bench.photos(count), "--instructions", QUESTIONS),
+            *("--max-teacher-requests", REQUESTS * count // 400, *options),
+        )
+
+    def student(self, name: str) -> pathlib.Path:
+        return self.bench.work / name / "student"
+
+    def exported(self, name: str) -> list[Any]:
+        folder = self.bench.work / f"{name}-answers"
+        if not folder.exists():
+            self.bench.call("export", "--dir", self.bench.work / name, "--answers", "--out", folder)
+        return read_lines(folder / "train.jsonl")
+
+    def alt_text(self, model: pathlib.Path, has_other_images: bool = False) -> scores.Scores:
+        """CIDEr against the five human captions."""
+        asked = [Question(name, self.bench.alt_text["question"]) for name in self.names]
+        answers = self.bench.ask(
+            model, self.bench.with_other_images(asked) if has_other_images else asked
+        )
+        return scores.cider(answers, [self.bench.captions[name] for name in self.names])
+
+    def follow_ups(self, model: pathlib.Path) -> scores.Scores:
+        """ROUGE-L against the stand-in, on one follow-up about each photograph."""
+        rows = [row for row in self.bench.examples if row["follow-up"]]
+        asked, references = [], []
+        for index, name in enumerate(self.names):
+            row, photograph = rows[index % len(rows)], self.known[name]
+            history = ((row["question"], photograph.answer([row["question"]])),)
+            asked.append(Question(name, row["follow-up"], history))
+            references.append([photograph.answer([row["question"], row["follow-up"]])])
+        return scores.rouge_l(self.bench.ask(model, asked), references)
+
+    def estimates(self, **figures: scores.Scores) -> Result:
+        return {name: scores.estimate(each, self.names) for name, each in figures.items()}
+
+
+def stand_in(bench: Bench) -> Iterator[Result]:
+    """A student of the stand-in, and one that learns the same turns without their context."""
+    runs = StandInRuns(bench)
+    result = runs.on_photos("stand-in", 400)
+    untrained, student = bench.with_one_tile(STUDENT), runs.student("stand-in")
+    before, after = runs.alt_text(untrained), runs.alt_text(student)
+    control = runs.alt_text(student, has_other_images=True)
+    cider = runs.estimates(before=before, after=after, gain=after - before, control=control)
+    yield result | {"alt_text_cider": cider}
+
+    records = [
+        {
+            "image": record["images"][0],
+            "question": text_of(record["prompt"][-1]),
+            "answer": text_of(record["completion"][0]),
+        }
+        for record in runs.exported("stand-in")
+    ]
+    write_lines(bench.work / "alone.jsonl", records)
+    result = runs.train(
+        "no-context",
+        *("--images", bench.work / "stand-in-answers", "--validation-size", 0),
+        *("--instructions", bench.work / "alone.jsonl", "--resolution", TILE),
+        *("--set", "method.answers=references", "--set", "method.images=same"),
+    )
+    own, alone = runs.follow_ups(student), runs.follow_ups(runs.student("no-context"))
+    rouge_l = runs.estimates(
+        before=runs.follow_ups(untrained), context=own, no_context=alone, gain=own - alone
+    )
+    yield {"run": "no-context", "answers": result["answers"], "follow_up_rouge_l": rouge_l}
+
+
+def growth(bench: Bench) -> Iterator[Result]:
+    """A run that grows from 200 to 400 photographs, beside one that has 400 from the start."""
+    runs = StandInRuns(bench)
+    runs.on_photos("stand-in", 400)
+    yield runs.on_photos("small", 200)
+    result = runs.on_photos("grown", 400, "--results-from", bench.work / "small")
+
+    def turns(name: str) -> set[str]:
+        return {json.dumps([r["images"], r["sharegpt"]]) for r in runs.exported(name)}
+
+    sent = collections.Counter(
+        json.dumps([request["images"], request["texts"]])
+        for name in ("small", "grown")
+        for request in read_lines(runs.log(name))
+    )
+    result["lost_answers"] = len(turns("small") - turns("grown"))
+    result["repeated_requests"] = sent.total() - len(sent)
+    for name, score in (("alt_text_cider", runs.alt_text), ("follow_up_rouge_l", runs.follow_ups)):
+        grown, whole = score(runs.student("grown")), score(runs.student("stand-in"))
+        result[name] = runs.estimates(grown=grown, from_start=whole, difference=grown - whole)
+    yield result
+
+
+def text_of(message: dict[str, Any]) -> str:
+    return " ".join(part["text"] for part in message["content"] if part["type"] == "text")
+
+
+def training_answers(report: Result) -> int:
+    return int(report["iterations"][0]["fine_tuning"]["instructions"])
+
+
+def main() -> None:
+    experiments = {"real": real, "stand-in": stand_in, "growth": growth}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
+    parser.add_argument("experiments", nargs="+", choices=experiments)
+    parser.add_argument("--part", choices=["test", "development"], default="test")
+    parser.add_argument("--comd", default=str(HERE.parent.parent / ".build/release/comd"))
+    parser.add_argument("--work", type=pathlib.Path, default=HERE.parent.parent / "runs/sentences")
+    options = parser.parse_args()
+    bench = Bench(options.data, options.work, options.comd, options.part)
+    for name in options.experiments:
+        for result in experiments[name](bench):
+            print(json.dumps(result | {"part": options.part}), flush=True)
+
+
+if __name__ == "__main__":
+    main()
