@@ -65,9 +65,9 @@ models:
 data:
   # The folder of images. Its subfolders are included.
   images: data/images
-  # Example questions, as a JSON Lines file with the fields `image` and `question`, or in
-  # another format of docs/data.md, such as LLaVA's. Default: questions.json in the run's
-  # folder.
+  # Example questions, as a text file with one on each line, as CSV or JSON Lines with the
+  # fields `image` and `question`, or in another format of docs/data.md, such as LLaVA's.
+  # Default: questions.json in the run's folder.
   # instructions:
   # How many questions the teacher writes per image, if there is no file of instructions.
   # Default: 3 without data.instructions.
@@ -126,7 +126,8 @@ task:
 method:
   # `paper` has the method and the hyperparameters of the paper, which are meant for a 7B
   # student, and no request limit. `small-teacher` has prompts for a teacher of under a billion
-  # parameters. One of: standard, paper, small-teacher.
+  # parameters. One of: standard, paper, small-teacher. Default: standard; small-teacher for a
+  # local teacher of 100 million to a billion parameters, unless you set prompts.
   preset: paper
   # How many questions about one image the teacher writes and answers in one reply. Your own
   # questions about one image are answered together, too. With 1, each answer has a request to
@@ -185,15 +186,15 @@ method:
   # duplicates: content-words
 
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, augmentor_list.txt, pair_list.txt, answer_list.txt, bootstrap.txt,
-# system.txt, captions.txt, tasks.txt. In the first seven, {image} marks the image's position.
-# Put static text first: it is served from the prefix cache.
+# augmentor.txt, augmentor_list.txt, pair_list.txt, conversation.txt, answer_list.txt,
+# bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first eight, {image} marks the
+# image's position. Put static text first: it is served from the prefix cache.
 # prompts:
 
 # Benchmarks that are evaluated after projector pretraining and after every iteration, as in
 # [{name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5}]. The last two fields
-# are optional. The name is one of: scienceqa, seed-bench, llava, shapes, exact-match, table
-# (a VLMEvalKit .tsv).
+# are optional. The name is one of: scienceqa, seed-bench, llava, shapes, exact-match, table,
+# captions (a VLMEvalKit .tsv).
 # evaluate: []
 
 # Where vision-language models run: cpu is the native engine. The experimental PyTorch engine

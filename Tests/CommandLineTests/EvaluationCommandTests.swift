@@ -20,7 +20,7 @@ struct EvaluationCommandTests {
     var model, scored_by: String
     var items, unreadable, truncated: Int
     var notes: [String]
-    var accuracy: Double
+    var accuracy: Double?
     var by_category: [String: Double]
   }
 
@@ -54,7 +54,7 @@ struct EvaluationCommandTests {
       replies.enumerated().map { "{\"id\": \"\($0 + 1)\", \"answer\": \"\($1)\"}\n" }.joined())
     let score = try #require(try await scores([table, "--predictions", predictions]).first)
     #expect(score.items == 5 && score.unreadable == 1)
-    #expect(abs(score.accuracy - 2.6 / 5) < 1e-9)
+    #expect(abs((score.accuracy ?? 0) - 2.6 / 5) < 1e-9)
     #expect(score.by_category["choice"] == 0.5 && score.by_category["number"] == 1)
     #expect(abs((score.by_category["people"] ?? 0) - 0.6) < 1e-9)
   }

@@ -63,7 +63,7 @@ package struct EvaluationJudge: Sendable {
   ///
   /// - Parameters:
   ///   - models: the evaluated ones. The judge reads images with their pixel mapping.
-  ///   - maxTokens: their token limit. A judge that reasons gets as many, if that is more than usual.
+  ///   - maxTokens: their token limit. A judge that reasons gets as many, if that is more.
   ///   - ledger: the file that keeps the judge's replies.
   package init(
     _ judge: NamedJudge, of models: [String], images: String, maxTokens: Int, ledger: String,

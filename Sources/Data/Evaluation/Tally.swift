@@ -16,7 +16,7 @@ public struct Tally: Sendable {
       items > 0 && 2 * undecided <= items ? credit / Double(items - undecided) : nil
     }
 
-    /// The accuracy of all replies if every undecided one is incorrect, and if every one is correct.
+    /// The accuracy of all replies if all undecided ones are incorrect, and if all are correct.
     public var bounds: ClosedRange<Double> {
       items == 0 ? 0...1 : credit / Double(items)...(credit + Double(undecided)) / Double(items)
     }

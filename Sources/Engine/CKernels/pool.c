@@ -76,8 +76,8 @@ static void ck_work(ck_pool *pool, ck_workspace *space) {
   }
 }
 
-/// False if the caller has finished its part of the run. The caller waits only for threads that have
-/// joined, because on a busy machine the others may not get a core for a long time.
+/// False if the caller has finished its part of the run. The caller waits only for threads that
+/// have joined, because on a busy machine the others may not get a core for a long time.
 static bool ck_join(ck_pool *pool) {
   int gate = atomic_load(&pool->gate);
   while (gate & CK_OPEN)

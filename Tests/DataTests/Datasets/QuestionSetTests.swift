@@ -55,7 +55,8 @@ struct QuestionSetTests {
       """
       {"images": [{"id": 7, "file_name": "a.jpg"}, {"id": 9, "file_name": "b.jpg"}],
        "annotations": [{"image_id": 7, "id": 1, "caption": "A dog."},
-         {"image_id": 9, "id": 2, "caption": "A cat."}, {"image_id": 7, "id": 3, "caption": "A pup."}]}
+         {"image_id": 9, "id": 2, "caption": "A cat."},
+         {"image_id": 7, "id": 3, "caption": "A pup."}]}
       """)
     #expect(set.items.map(\.expected) == [.like(["A dog.", "A pup."]), .like(["A cat."])])
     func keys(_ text: String) throws -> [String?] {

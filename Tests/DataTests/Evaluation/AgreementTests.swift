@@ -131,8 +131,8 @@ private struct LabeledPair {
 
 @Suite("The agreement of invented, model-labelled pairs of answers")
 struct LabeledPairTests {
-  /// Many of the short answers come with further details, which leaves them to the judge. The limits
-  /// on that share only keep it from rising.
+  /// Many of the short answers come with further details, which leaves them to the judge. The
+  /// limits on that share only keep it from rising.
   @Test(
     "is rarely wrong, and decides about half of the pairs with a short answer",
     arguments: [("development.tsv", 0.02, 0.48), ("held-out.tsv", 0.05, 0.56)])

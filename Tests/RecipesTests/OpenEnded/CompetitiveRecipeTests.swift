@@ -169,7 +169,7 @@ struct EvaluatorTests {
         job.label.array == .evaluation(.student, set: 0, iteration: $0)
       }
       let agrees = iteration.map { job.label.index < agreeing[$0] } ?? (job.role == .teacher)
-      return agrees ? "an answer" : job.distinctText
+      return agrees ? "a lantern" : job.distinctText
     }
     #expect(outcome.scores.filter { $0.subject == "student" }.map(\.correct) == agreeing)
     #expect(outcome.ends(with: completion) && run.events.phases.dropLast().last == last)

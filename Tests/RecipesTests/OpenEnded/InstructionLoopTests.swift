@@ -38,7 +38,7 @@ struct FewInstructionsTests {
     try MemoryRun(
       TinyInputs(
         instructions: 8, unusedImages: 100, data: data,
-        method: "iterations: 2, max_teacher_requests: 400"))
+        method: "iterations: 2, max_teacher_requests: 400, scores: agreement"))
   }
 
   private func validationImages(of run: MemoryRun) -> [Digest] {
@@ -196,7 +196,7 @@ struct PlainDistillationTests {
 
   @Test("asks more about its images if none is unused")
   func smallFolder() async throws {
-    let run = try MemoryRun(TinyInputs(instructions: 50, method: method))
+    let run = try MemoryRun(TinyInputs(instructions: 50, method: method + ", scores: agreement"))
     // Each of 40 training images gets a list of 4, and 10 instructions are for validation.
     #expect(try await run.finish().cachePool.count == 40 + 160)
     #expect(run.paidRequests == 250)

@@ -75,8 +75,8 @@ enum Scenario: CaseIterable, Sendable {
   /// The kinds of phase in which workers compute results.
   var phasesWithJobs: [String] {
     switch self {
-    case .paper: ["evaluating", "answering", "judge-check", "assessing", "augmenting"]
-    case .lists: ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
+    case .paper, .lists:
+      ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
     case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
     case .answerLists, .failedAnswerLists: ["evaluating", "answering", "assessing", "augmenting"]
     case .candidates: ["answering", "assessing", "selecting"]

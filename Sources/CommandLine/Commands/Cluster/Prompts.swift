@@ -12,7 +12,7 @@ struct Prompts: ParsableCommand {
       Without a name, it prints all of them, each below its file name. To change a prompt, save it \
       under that name, edit it, and give its folder to the setting `prompts`.
 
-      Examples:
+      Example:
         comd prompts
         comd prompts conversation > prompts/conversation.txt
       """)

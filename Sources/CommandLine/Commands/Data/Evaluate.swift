@@ -29,7 +29,7 @@ struct Evaluate: AsyncParsableCommand {
       Example:
         comd eval MMStar.tsv --model runs/first/student --model models/teacher
         comd eval data/scienceqa --predictions answers.jsonl
-        comd eval captions.csv --model runs/first/student --judge http://gpu-box:8000/v1
+        comd eval captions.csv --model student --judge http://gpu-box:8000/v1
       """)
 
   @Argument(

@@ -1,4 +1,4 @@
-/// The words of a question, which show what is new in a reply. They never decide how it is compared.
+/// The words of a question, which show what is new in a reply. They never choose the comparison.
 struct Question: Sendable {
   let language: Language
   /// The terms of the sentence that asks, without a format instruction.

@@ -217,7 +217,8 @@ struct InstructionForecast {
     let orders = PresentationOrder.allCases.count
     let limit = method.maxTeacherRequests ?? .max
     // The verdict's judge reads the answers before and after fine-tuning, and the control's.
-    let verdict = min(limit / 5, method.requestsForJudgeTrial + 3 * orders * validationCount)
+    let read = 3 * orders * validationCount
+    let verdict = read > 0 ? min(limit / 5, method.requestsForJudgeTrial + read) : 0
     let judgments = verdict + (assessed > 0 ? method.requestsForJudgeTrial + orders * assessed : 0)
     let earlier = plan.growth.map { $0.requests + $0.validation.count } ?? 0
     let unused = limit - earlier - requests.values.reduce(0, +)

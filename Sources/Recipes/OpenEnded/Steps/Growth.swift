@@ -1,3 +1,4 @@
+import ComdBlobStore
 import ComdCoordinatorRuntime
 import ComdData
 import ComdMessages
@@ -25,6 +26,9 @@ struct Growth: Codable, Sendable {
 }
 
 extension RunStore {
+  /// The fact with a digest of the user's examples, which does not depend on how they are saved.
+  fileprivate static let examplesFact = "examples_sha256"
+
   /// What another run can grow from. That is nil for a task, and for a run whose answers a faulty
   /// worker may have given. A run that has not finished passes on only what it was given itself,
   /// and the ledger has its other answers.
@@ -66,7 +70,7 @@ extension RunStore {
     let pinned: [String: String] = try value(Fact.pinned) ?? [:]
     return try EarlierRun.Inputs(
       teacher: ledger.pinnedTeacher(), prompts: pinned["content of prompts"],
-      instructions: pinned["content of data.instructions"], images: images, limit: limit)
+      instructions: fact(Self.examplesFact), images: images, limit: limit)
   }
 
   private func validationAnswers(_ plan: InstructionPlan) throws -> [EarlierRun.Question] {
@@ -112,12 +116,12 @@ extension Preparation {
   func earlierRun(for read: ReadInstructions, benchmarks: [EvaluationQuestion]) throws
     -> EarlierRun?
   {
+    let hasOwnExamples = settings.reading.instructionsPerImage == nil
+    if hasOwnExamples { try store.setFact(RunStore.examplesFact, read.digest.hex) }
     guard var earlier: EarlierRun = try store.largeValue(Fact.earlierRun) else { return nil }
     let listing = try? ImageListing(folder: settings.data.images)
-    var own = try store.inputs(
+    let own = try store.inputs(
       images: listing?.imageCount, limit: settings.method.maxTeacherRequests)
-    let hasOwnExamples = settings.reading.instructionsPerImage == nil
-    if !hasOwnExamples { own.instructions = nil }
     guard own.exceed(earlier.inputs) else { return nil }
     guard own.teacher == earlier.inputs.teacher, own.prompts == earlier.inputs.prompts else {
       log.notice("the earlier run had another teacher or other prompts, so this one starts anew")
@@ -187,5 +191,15 @@ extension Preparation {
         : !withheld.isDisjoint(with: draft.images)
     }
     images?.removeAll { withheld.contains($0) || trained.contains($0) }
+  }
+}
+
+extension ReadInstructions {
+  fileprivate var digest: Digest {
+    let prompts =
+      drafts.map(\.instruction.messages)
+      + examples.map { $0.opening.instruction.messages + $0.followUps }
+    let parts = prompts.joined().map { $0.text + $0.images.map(\.hex).joined() }
+    return Digest(hashing: parts.joined(separator: "\n").utf8)
   }
 }

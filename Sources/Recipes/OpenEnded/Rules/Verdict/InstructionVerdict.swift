@@ -123,8 +123,8 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var overall: Agreement
   /// With the highest agreement first.
   public var skills: [Agreement]
-  /// Absent unless at least a tenth of the teacher's answers are long. With them, `shortAnswers` has
-  /// the other questions, unless those are very few.
+  /// Absent unless at least a tenth of the teacher's answers are long. With them, `shortAnswers`
+  /// has the other questions, unless those are very few.
   public var sentences: Sentences?
   public var shortAnswers: Part?
   /// One point before fine-tuning, and one after each iteration.
