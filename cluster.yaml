@@ -194,7 +194,7 @@ method:
 # Benchmarks that are evaluated after projector pretraining and after every iteration, as in
 # [{name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5}]. The last two fields
 # are optional. The name is one of: scienceqa, seed-bench, llava, shapes, exact-match, table,
-# captions (a VLMEvalKit .tsv).
+# captions. A table is a VLMEvalKit .tsv.
 # evaluate: []
 
 # Where vision-language models run: cpu is the native engine. The experimental PyTorch engine

@@ -143,7 +143,8 @@ public struct SettingsTable: Sendable {
       Benchmarks that are evaluated after projector pretraining and after every iteration, as in \
       [{name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5}]. The last two fields \
       are optional. The name is one of: \
-      \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")) (a VLMEvalKit .tsv).
+      \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")). A table is a \
+      VLMEvalKit .tsv.
       """)
 
   // A run may move to other GPUs, but not to the other engine.
