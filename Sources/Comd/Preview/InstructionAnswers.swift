@@ -19,6 +19,10 @@ extension Run {
     let rows = asked.value.map(PreviewFindings.Answer.init)
     // A list would raise the mean length of a single request.
     let tokens = try TokensPerRequest(in: sample.budget.ledger, sample: rows)
+    func replyTokens() throws -> Int {
+      try sample.budget.ledger.totals()[.teacher]?.usage.replyTokens ?? 0
+    }
+    let tokensBeforeList = try replyTokens()
     var listed: [InstructionSample.Example] = []
     if sample.hasList {
       listed = try await sample.budget.withTeacher(of: settings, reporter) { teacher in
@@ -34,9 +38,14 @@ extension Run {
       text += "\n\n\(title):\n" + self.text(of: listedRows)
       html += "<h2>\(escaped(title))</h2>" + self.html(of: listedRows, listed, mapping)
     }
-    return SampleAnswers(
+    var answers = SampleAnswers(
       rows: rows + listedRows, timing: asked.timing, tokens: tokens, text: text,
       heading: "\(rows.count) random instructions", html: html)
+    // A reply from the ledger is not counted again. A token is about four bytes.
+    answers.conversationTokens = try sample.conversationBytes().map {
+      try max($0 / 4, replyTokens() - tokensBeforeList)
+    }
+    return answers
   }
 
   private func text(of rows: [PreviewFindings.Answer]) -> String {

@@ -18,6 +18,8 @@ struct SampleAnswers: Sendable {
   var timing: TeacherTiming
   /// What the run's ledger has counted of the teacher; nil if it reports no tokens.
   var tokens: TokensPerRequest?
+  /// The length of the first conversation that the teacher has written.
+  var conversationTokens: Int?
   var secondOpinion: SecondOpinion?
   /// The answers for the terminal, and remarks about them.
   var text: String

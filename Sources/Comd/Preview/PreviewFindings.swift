@@ -95,7 +95,11 @@ package struct PreviewFindings: Encodable, Sendable {
       }
       return Server(role, settings, requests: plan.requests[role] ?? 0, sample?.tokens ?? bound)
     }
-    if let lists = plan.lists, !servers.isEmpty {
+    var lists = plan.lists
+    if let tokens = sample?.conversationTokens, let count = lists?.lists {
+      lists?.replyTokens = min(tokens, Int(Int32.max)) * count
+    }
+    if let lists, !servers.isEmpty {
       servers[0].add(promptTokens: lists.promptTokens, replyTokens: lists.replyTokens, settings)
     }
     let tokens = servers.flatMap { [$0.promptTokens, $0.replyTokens] }.compactMap(\.self)
@@ -105,7 +109,7 @@ package struct PreviewFindings: Encodable, Sendable {
 
     summary = sample?.remarks ?? []
     summary.append(requestsSentence(plan.requestsLead, isMeasured: sample?.tokens != nil))
-    if let lists = plan.lists { summary.append(lists.sentence) }
+    if let lists { summary.append(lists.sentence) }
     if let remark = plan.remark {
       summary.append(remark)
     } else if let teacherCost, let budget = settings.budget, teacherCost > budget {

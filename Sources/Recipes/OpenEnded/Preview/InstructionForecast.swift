@@ -36,7 +36,16 @@ struct InstructionForecast {
     self.firstInstructions = firstInstructions
     var pools = Pools()
     pools.refresh(withNumbered: first)
-    firstPoolLists = plan.firstPoolLists(settings.method, pools)
+    var lists = plan.firstPoolLists(settings.method, pools)
+    // Long answers need the judge, and a teacher that writes conversations can usually be one.
+    if let requests = plan.requests, plan.writesConversations == true, !plan.validation.isEmpty,
+      settings.method.scores != .agreement
+    {
+      let reserved = VerdictJudge.reserveMax(of: requests, settings.method)
+      lists = lists.within(
+        plan.listRequests(besides: reserved, settings.method), unansweredFraction: 0)
+    }
+    firstPoolLists = lists
     examples = plan.userExamples
     dealt = settings.method.dealtInstructions(
       examples, to: pools, fresh: plan.freshImages,

@@ -59,6 +59,16 @@ package struct InstructionSample: PreviewSample {
 
   package var hasList: Bool { list != nil }
 
+  /// The length of the teacher's reply, if that list is a conversation that it has written.
+  package func conversationBytes() throws -> Int? {
+    guard let list, list.turns != nil else { return nil }
+    let address = Digest(of: inputs.requests.newInstructions(list, iteration: 0))
+    guard let reply = try budget.ledger.results(for: [address])[address],
+      list.proposals(in: reply).contains(where: { $0.answer != nil })
+    else { return nil }
+    return reply.text.utf8.count
+  }
+
   /// Has the teacher answer an item's instruction, which it may first have to write.
   package func example(of item: Item, from teacher: any Backend) async throws -> Example {
     var example = Example(images: item.images)

@@ -103,8 +103,7 @@ struct Augmentor {
       trial.isPassed
     {
       try await run.phase(.answering(0)) {
-        let reserved = try run.store.verdictReserve().requests / method.iterations
-        let limit = plan.firstPoolRequests - min(reserved, plan.firstPoolRequests / 2)
+        let limit = try plan.listRequests(besides: run.store.verdictReserve().requests, method)
         try await writeWithAnswers(lists, after: trial, to: imported, limit: limit, iteration: 0)
       }
     }

@@ -68,6 +68,11 @@ struct InstructionPlan: Codable, Sendable {
     return augmentorRequests(method, from: imported, limit: firstPoolRequests, iteration: 0)
   }
 
+  /// What is left for those, once some requests are reserved for the verdict's judge.
+  func listRequests(besides reserved: Int, _ method: Method) -> Int {
+    firstPoolRequests - min(reserved / max(1, method.iterations), firstPoolRequests / 2)
+  }
+
   /// Only a conversation can have the examples that name no image as they are written. A teacher
   /// that has failed its trial in the earlier run is not tried again.
   var allowsLists: Bool {

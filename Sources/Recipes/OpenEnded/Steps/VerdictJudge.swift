@@ -45,7 +45,7 @@ struct VerdictJudge {
     let _: Reserve = try await run.once(RunPhase.judging(0).name) {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
       let needy = rows.filter { !$0.reference.isShort || !$0.undecided.isEmpty }
-      let available = min(share(), plan.total / 3)
+      let available = Self.reserveMax(of: plan, method)
       guard 10 * needy.count > rows.count, isWorthTesting(available) else { return Reserve() }
 
       try await run.enter(.judging(0))
@@ -77,7 +77,8 @@ struct VerdictJudge {
       let earlier = try run.store.verdictReserve().trial ?? loopTrial()
       let available = try await run.once("requests for judging \(iteration)") {
         let used = try earlier == nil ? 0 : run.store.jobCount(of: .validationJudgeTrial)
-        return min(share() - used, try data.allowance.remaining(after: iteration) ?? .max)
+        let remaining = try data.allowance.remaining(after: iteration)
+        return min(Self.share(method) - used, remaining ?? .max)
       }
       var trial = earlier
       var remaining = available
@@ -140,8 +141,13 @@ struct VerdictJudge {
   // MARK: The judge's trial
 
   /// The most requests for the verdict, including the trial.
-  private func share() -> Int {
-    method.maxTeacherRequests.map { $0 / 5 - Self.overheadRequests } ?? .max
+  private static func share(_ method: Method) -> Int {
+    method.maxTeacherRequests.map { $0 / 5 - overheadRequests } ?? .max
+  }
+
+  /// The most that training data gives up for the verdict.
+  static func reserveMax(of plan: RequestPlan, _ method: Method) -> Int {
+    max(0, min(share(method), plan.total / 3))
   }
 
   /// Whether these requests cover the smallest trial, and the smallest sample after it.
