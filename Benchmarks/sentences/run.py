@@ -21,6 +21,7 @@ from bench import (
     write_lines,
 )
 from captions import Photograph
+
 from stand_in import StandIn
 
 TEACHER = "HuggingFaceTB/SmolVLM-500M-Instruct"

@@ -66,7 +66,7 @@ class StandIn:
         images, texts, prompts = [], [], []
         for message in request["messages"]:
             content = message["content"]
-            parts = [{"text": content}] if isinstance(content, str) else content
+            parts: list[Any] = [{"text": content}] if isinstance(content, str) else content
             images += [self.find(part["image_url"]["url"]) for part in parts if "image_url" in part]
             texts.append("\n".join(part["text"] for part in parts if "text" in part).strip())
             if message["role"] == "user":
