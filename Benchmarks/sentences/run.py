@@ -210,7 +210,7 @@ def text_of(message: dict[str, Any]) -> str:
 
 
 def training_answers(report: Result) -> int:
-    return int(report["iterations"][0]["fine_tuning"]["instructions"])
+    return int(report["iterations"][0]["tuning"]["instructions"])
 
 
 def main() -> None:
