@@ -14,12 +14,12 @@ struct VerdictJudgeTests {
   /// gives high scores to an answer that names the right image.
   ///
   /// - Parameter judge: its reply; nil for a fair one.
-  private func run(validation: Int = 40, iterations: Int = 1, judge: String? = nil) throws
-    -> MemoryRun
-  {
+  private func run(
+    validation: Int = 40, iterations: Int = 1, limit: Int = limit, judge: String? = nil
+  ) throws -> MemoryRun {
     let inputs = try TinyInputs(
       instructions: 160, data: "validation_size: \(validation),",
-      method: "iterations: \(iterations), max_teacher_requests: \(Self.limit)")
+      method: "iterations: \(iterations), max_teacher_requests: \(limit)")
     let untrained = JobArray.evaluation(.student, set: 0, iteration: 0)
     let workers = Workers(reply: { job in
       let thing = job.imageName
@@ -66,6 +66,13 @@ struct VerdictJudgeTests {
     let judged = try #require(verdict.judgedAnswers)
     #expect((15...20).contains(judged) && verdict.unmeasuredAnswers == 40 - judged)
     #expect(verdict.overall.after.value == 1 && verdict.hasImproved)
+  }
+
+  @Test("pays no judge that could read too few answers for a score")
+  func lowLimit() async throws {
+    let run = try run(limit: 300)
+    #expect(try await run.finish().instructionVerdict?.sentences != nil)
+    #expect(run.count(of: .judge) == 0)
   }
 
   @Test(

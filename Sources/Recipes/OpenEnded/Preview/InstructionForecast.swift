@@ -42,8 +42,10 @@ struct InstructionForecast {
       settings.method.scores != .agreement
     {
       let reserved = VerdictJudge.reserveMax(of: requests, settings.method)
-      lists = lists.within(
-        plan.listRequests(besides: reserved, settings.method), unansweredFraction: 0)
+      if VerdictJudge.coversRelativeScore(reserved) {
+        lists = lists.within(
+          plan.listRequests(besides: reserved, settings.method), unansweredFraction: 0)
+      }
     }
     firstPoolLists = lists
     examples = plan.userExamples

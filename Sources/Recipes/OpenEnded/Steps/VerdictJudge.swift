@@ -46,7 +46,9 @@ struct VerdictJudge {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
       let needy = rows.filter { !$0.reference.isShort || !$0.undecided.isEmpty }
       let available = Self.reserveMax(of: plan, method)
-      guard 10 * needy.count > rows.count, isWorthTesting(available) else { return Reserve() }
+      guard 10 * needy.count > rows.count, isWorthTesting(available, on: needy) else {
+        return Reserve()
+      }
 
       try await run.enter(.judging(0))
       var reserve = Reserve(trial: try await testJudge(on: rows, within: available))
@@ -82,7 +84,7 @@ struct VerdictJudge {
       }
       var trial = earlier
       var remaining = available
-      if trial == nil, isWorthTesting(available) {
+      if trial == nil, isWorthTesting(available, on: needy) {
         trial = try await testJudge(on: answers.rows, within: available)
         remaining -= try run.store.jobCount(of: .validationJudgeTrial)
       }
@@ -150,8 +152,17 @@ struct VerdictJudge {
     max(0, min(share(method), plan.total / 3))
   }
 
+  /// Whether three answers to enough questions can be judged, after a quarter for the trial.
+  static func coversRelativeScore(_ requests: Int) -> Bool {
+    requests - requests / 4 >= 3 * requestsPerAnswer * InstructionVerdict.Sentences.questionsMin
+  }
+
   /// Whether these requests cover the smallest trial, and the smallest sample after it.
-  private func isWorthTesting(_ requests: Int) -> Bool {
+  private func isWorthTesting(_ requests: Int, on needy: [ValidationAnswers.Row]) -> Bool {
+    let long = needy.count { !$0.reference.isShort }
+    if long >= InstructionVerdict.Sentences.questionsMin, 2 * long > needy.count {
+      return Self.coversRelativeScore(requests)
+    }
     let pairs =
       (method.checksJudge ? Self.trialPairs.lowerBound : 0) + InstructionVerdict.judgedSampleMin
     return requests >= Self.requestsPerAnswer * pairs

@@ -22,7 +22,7 @@ extension InstructionVerdict {
     public var examples: [Question]
 
     /// Fewer questions say too little about a student.
-    static let questionsMin = 10
+    public static let questionsMin = 10
 
     /// Nil if the questions are few, or all about one image.
     ///
