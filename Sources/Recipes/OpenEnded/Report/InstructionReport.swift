@@ -104,7 +104,8 @@ struct InstructionReport {
       question.answers = [answer, question.answers[saved].text].map {
         InstructionVerdict.Answer($0, match: row.reference.match($0))
       }
-      (question.control, question.matched) = (nil, nil)
+      question.control = nil
+      question.matched = nil
       return question
     }
     return InstructionVerdict.EarlierStudent(questions)

@@ -142,7 +142,8 @@ extension Pools {
   /// follow both passes over the others.
   func twoPasses(over images: [Digest], iteration: Int) -> [Digest] {
     let written = iteration == 0 ? Set(cache[imported.count...].flatMap(\.images)) : []
-    let (new, old) = (images.filter { !written.contains($0) }, images.filter(written.contains))
+    let new = images.filter { !written.contains($0) }
+    let old = images.filter(written.contains)
     return new + new + old + old
   }
 }

@@ -89,7 +89,8 @@ extension RunStore {
   /// Records the earlier run's answers to the instructions of a first pool.
   func records(of earlier: EarlierRun, in pool: [Instruction], _ growth: Growth) throws -> [Record]
   {
-    let (answers, answered) = (earlier.answersByPrompt, growth.answeredIDs)
+    let answers = earlier.answersByPrompt
+    let answered = growth.answeredIDs
     let known = pool.filter { answered.contains($0.id) }.compactMap { instruction in
       answers[instruction.messages].map { (id: instruction.id, answer: $0) }
     }
@@ -176,7 +177,8 @@ extension Preparation {
   func withhold(
     for earlier: EarlierRun, from drafts: inout [InstructionDraft], _ images: inout [Digest]?
   ) {
-    let (heldOut, trained) = (earlier.validationImages, earlier.trainingImages)
+    let heldOut = earlier.validationImages
+    let trained = earlier.trainingImages
     let others = (drafts.flatMap(\.images) + (images ?? [])).filter {
       !heldOut.contains($0) && !trained.contains($0)
     }
