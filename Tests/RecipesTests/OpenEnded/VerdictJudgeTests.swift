@@ -15,10 +15,11 @@ struct VerdictJudgeTests {
   ///
   /// - Parameter judge: its reply; nil for a fair one.
   private func run(
-    validation: Int = 40, iterations: Int = 1, limit: Int = limit, judge: String? = nil
+    validation: Int = 40, iterations: Int = 1, limit: Int = limit, instructions: Int = 160,
+    judge: String? = nil
   ) throws -> MemoryRun {
     let inputs = try TinyInputs(
-      instructions: 160, data: "validation_size: \(validation),",
+      instructions: instructions, data: "validation_size: \(validation),",
       method: "iterations: \(iterations), max_teacher_requests: \(limit)")
     let untrained = JobArray.evaluation(.student, set: 0, iteration: 0)
     let workers = Workers(reply: { job in
@@ -73,6 +74,12 @@ struct VerdictJudgeTests {
     let run = try run(limit: 300)
     #expect(try await run.finish().instructionVerdict?.sentences != nil)
     #expect(run.count(of: .judge) == 0)
+  }
+
+  @Test("gives the judge enough for a score, if training has left the requests")
+  func unusedRequests() async throws {
+    let run = try run(validation: 12, limit: 300, instructions: 30)
+    #expect(try await run.finish().instructionVerdict?.sentences?.relativeScore != nil)
   }
 
   @Test(

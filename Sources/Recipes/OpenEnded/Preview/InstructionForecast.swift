@@ -42,7 +42,7 @@ struct InstructionForecast {
       settings.method.scores != .agreement
     {
       let reserved = VerdictJudge.reserveMax(of: requests, settings.method)
-      if VerdictJudge.coversRelativeScore(reserved) {
+      if reserved >= VerdictJudge.requestsForRelativeScore {
         lists = lists.within(
           plan.listRequests(besides: reserved, settings.method), unansweredFraction: 0)
       }
@@ -229,7 +229,8 @@ struct InstructionForecast {
     let limit = method.maxTeacherRequests ?? .max
     // The verdict's judge reads the answers before and after fine-tuning, and the control's.
     let read = 3 * orders * validationCount
-    let verdict = read > 0 ? min(limit / 5, method.requestsForJudgeTrial + read) : 0
+    let share = max(limit / 5, VerdictJudge.requestsForRelativeScore)
+    let verdict = read > 0 ? min(share, method.requestsForJudgeTrial + read) : 0
     let judgments = verdict + (assessed > 0 ? method.requestsForJudgeTrial + orders * assessed : 0)
     let earlier = plan.growth.map { $0.requests + $0.validation.count } ?? 0
     let unused = limit - earlier - requests.values.reduce(0, +)

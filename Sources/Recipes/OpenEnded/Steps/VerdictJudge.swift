@@ -11,7 +11,8 @@ import ComdStore
 /// Has the judge compare the validation answers that only a reader can compare with the teacher's.
 ///
 /// The judge scores both answers in both orders, as in the paper. It has to pass a `JudgeTrial`
-/// first, and gets at most a fifth of the request limit, which may cover only a random sample.
+/// first, and gets a fifth of the request limit, which may cover only a random sample. If that is
+/// too little for a relative score, it gets the rest from requests that training has not needed.
 struct VerdictJudge {
   /// What is decided before the teacher answers the training data.
   struct Reserve: Codable {
@@ -80,7 +81,8 @@ struct VerdictJudge {
       let available = try await run.once("requests for judging \(iteration)") {
         let used = try earlier == nil ? 0 : run.store.jobCount(of: .validationJudgeTrial)
         let remaining = try data.allowance.remaining(after: iteration)
-        return min(Self.share(method) - used, remaining ?? .max)
+        let least = hasLongAnswers(needy) ? Self.requestsForRelativeScore : 0
+        return min(max(least, Self.share(method)) - used, remaining ?? .max)
       }
       var trial = earlier
       var remaining = available
@@ -152,17 +154,18 @@ struct VerdictJudge {
     max(0, min(share(method), plan.total / 3))
   }
 
-  /// Whether three answers to enough questions can be judged, after a quarter for the trial.
-  static func coversRelativeScore(_ requests: Int) -> Bool {
-    requests - requests / 4 >= 3 * requestsPerAnswer * InstructionVerdict.Sentences.questionsMin
+  /// Those for three answers to the fewest questions, if the trial takes a quarter.
+  static let requestsForRelativeScore =
+    3 * requestsPerAnswer * InstructionVerdict.Sentences.questionsMin * 4 / 3
+
+  private func hasLongAnswers(_ needy: [ValidationAnswers.Row]) -> Bool {
+    let long = needy.count { !$0.reference.isShort }
+    return long >= InstructionVerdict.Sentences.questionsMin && 2 * long > needy.count
   }
 
   /// Whether these requests cover the smallest trial, and the smallest sample after it.
   private func isWorthTesting(_ requests: Int, on needy: [ValidationAnswers.Row]) -> Bool {
-    let long = needy.count { !$0.reference.isShort }
-    if long >= InstructionVerdict.Sentences.questionsMin, 2 * long > needy.count {
-      return Self.coversRelativeScore(requests)
-    }
+    if hasLongAnswers(needy) { return requests >= Self.requestsForRelativeScore }
     let pairs =
       (method.checksJudge ? Self.trialPairs.lowerBound : 0) + InstructionVerdict.judgedSampleMin
     return requests >= Self.requestsPerAnswer * pairs
