@@ -87,12 +87,15 @@ struct ChildProcessTests {
     await #expect(processExitsWith: .success) {
       var limit = rlimit()
       getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-      limit.rlim_cur = 4096
-      try #require(setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0)
-      try #require((0..<3000).allSatisfy { _ in dup(2) >= 0 })
+      limit.rlim_cur = limit.rlim_max
+      setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+      // The files that this process has inherited from other tests count too.
+      var last = dup(2)
+      while (0..<3000).contains(last) { last = dup(2) }
+      try #require(last >= 3000, "cannot open 3,000 files with a limit of \(limit.rlim_max)")
       // The fourth is the folder that `ls` reads.
       let lines = try ChildProcessTests.output(of: "/bin/ls", ["/proc/self/fd"])
-      #expect(lines == ["0", "1", "2", "3"])
+      #expect(lines == ["0", "1", "2", "3"], "the child has the files \(lines)")
     }
   }
 
