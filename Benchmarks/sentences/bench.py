@@ -3,10 +3,12 @@
 import collections
 import csv
 import json
+import os
 import pathlib
 import shutil
 import subprocess
 import sys
+import tempfile
 from typing import Any, NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -84,7 +86,23 @@ class Bench:
     def ask(self, model: pathlib.Path, questions: list[Question]) -> list[str]:
         """A model's greedy answers. comd stores them, so that each is computed once."""
         name = model.parent.name if model.name == "student" else model.name
-        folder = self.work / "answers" / name
+        return self.answers(model, questions, self.work / "answers" / name, self.features)
+
+    def cpu_seconds(self, model: pathlib.Path, questions: list[Question]) -> float:
+        """The time to load a model and to answer, without stored features or answers."""
+        with tempfile.TemporaryDirectory() as name:
+            folder, start = pathlib.Path(name), os.times()
+            self.answers(model, questions, folder, folder / "features")
+            end = os.times()
+        return end.children_user + end.children_system - start.children_user - start.children_system
+
+    def answers(
+        self,
+        model: pathlib.Path,
+        questions: list[Question],
+        folder: pathlib.Path,
+        features: pathlib.Path,
+    ) -> list[str]:
         folder.mkdir(parents=True, exist_ok=True)
         records: list[dict[str, Any]] = [
             {"image": image, "question": text, "history": history, "answer": "-"}
@@ -93,7 +111,7 @@ class Bench:
         write_lines(folder / "questions.jsonl", records)
         self.call(
             *("eval", folder / "questions.jsonl", "--images", self.images, "--model", model),
-            *("--precision", "w8a8", "--max-new-tokens", NEW_TOKENS, "--features", self.features),
+            *("--precision", "w8a8", "--max-new-tokens", NEW_TOKENS, "--features", features),
             *("--answers", folder / "replies"),
         )
         (replies,) = (folder / "replies").glob("*.jsonl")

@@ -72,6 +72,19 @@ def real(bench: Bench) -> Iterator[Result]:
         }
 
 
+def speed(bench: Bench) -> Iterator[Result]:
+    """The real teacher and its first student write alt text, in alternating rounds."""
+    asked = [Question(name, bench.alt_text["question"]) for name in bench.split[bench.part][:16]]
+    models = bench.with_one_tile(TEACHER), bench.work / "real-1/student"
+    rounds = [[bench.cpu_seconds(model, asked) / len(asked) for model in models] for _ in range(3)]
+    yield {
+        "run": "speed",
+        "teacher_cpu_seconds": [round(teacher, 2) for teacher, _ in rounds],
+        "student_cpu_seconds": [round(student, 2) for _, student in rounds],
+        "ratio": [round(teacher / student, 2) for teacher, student in rounds],
+    }
+
+
 class StandInRuns:
     """Runs of the stand-in, and the scores of their students."""
 
@@ -214,7 +227,7 @@ def training_answers(report: Result) -> int:
 
 
 def main() -> None:
-    experiments = {"real": real, "stand-in": stand_in, "growth": growth}
+    experiments = {"real": real, "speed": speed, "stand-in": stand_in, "growth": growth}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
     parser.add_argument("experiments", nargs="+", choices=experiments)
