@@ -124,6 +124,19 @@ struct LateJobTests {
     #expect(Set(effects.assignments(to: bob).map(\.job)).isSubset(of: held))
     #expect(!effects.assignments(to: bob).isEmpty)
   }
+
+  @Test("stays on a worker that keeps finishing the other jobs of its batch")
+  func longAnswer() throws {
+    var (driver, late, others) = try aliceIsLate(ended: 4)
+    var held = others.map(\.job) + [late.job]
+    _ = driver.pass(.seconds(50), holding: [alice: held, bob: []])
+    _ = driver.report(others[0], "yes", from: alice)
+    held.removeFirst()
+    let busy = driver.pass(.seconds(50), holding: [alice: held, bob: []])
+    #expect(!busy.messages(to: alice).contains(.cancel([late.job])))
+    let silent = driver.pass(.seconds(20), holding: [alice: held, bob: []])
+    #expect(silent.messages(to: alice).contains(.cancel([late.job])))
+  }
 }
 
 @Suite("A job that crashes its workers")

@@ -41,6 +41,7 @@ extension JobBoard {
     for lease in leases(of: report.job)
     where lease.worker == worker && lease.attempt == report.attempt {
       took(now - lease.since, entry.job, on: worker)
+      lastResults[worker.name] = now
     }
     if entry.job.request.isFineTuning { trainersLost.remove(worker.name) }
     if mustBeConfirmed(entry), case .success(let result) = report.outcome,

@@ -98,6 +98,8 @@ struct JobBoard: Sendable {
   /// Jobs that may crash workers, because several workers were lost while they held them.
   var suspects: Set<JobID> = []
   var paces: [PaceKey: LatencyEstimator] = [:]
+  /// When each worker, by name, last finished a job.
+  var lastResults: [String: Moment] = [:]
   /// Successes and failures by model; kept from phase to phase.
   var trials: [Digest: ModelTrials] = [:]
   /// Jobs of the current phase that were quarantined.
@@ -325,7 +327,8 @@ struct JobBoard: Sendable {
   }
 
   /// Ends expired leases. Also ends leases on jobs that take many times longer than is usual on
-  /// their worker: the worker is alive, but stuck in the job.
+  /// their worker: the worker is alive, but stuck in the job. That time counts from the worker's
+  /// last result, because a long answer gains only a token while each new job's image is encoded.
   /// - Returns: for each worker, how many expired jobs it never confirmed.
   mutating func expire(at now: Moment, _ effects: inout Effects) -> [WorkerID: Int] {
     var missed: [WorkerID: Int] = [:]
@@ -334,11 +337,13 @@ struct JobBoard: Sendable {
         $0.value.until <= now || now - $0.value.since >= timing.stuckAfter
       }
       for (id, lease) in ending.sorted(by: { $0.key < $1.key }) {
+        let silence: Duration = now - max(lease.since, lastResults[worker.name] ?? lease.since)
         if lease.until <= now {
           if !lease.listed { missed[worker, default: 0] += 1 }
           takeBack(id, from: worker, &effects)
         } else if let entry = entries[id], !servers.isServed(entry.job.request.model),
-          let usual = usual(entry.job, on: worker), now - lease.since >= usual * Self.stuckRatio
+          let usual = usual(entry.job, on: worker),
+          silence >= max(timing.stuckAfter, usual * Self.stuckRatio)
         {
           effects.note(.stuck(id, on: worker, for: now - lease.since, usual: usual))
           if !entry.stuckOn.contains(worker.name) { entries[id]?.stuckOn.append(worker.name) }
