@@ -186,7 +186,9 @@ def stand_in(bench: Bench) -> Iterator[Result]:
         "no-context",
         *("--images", bench.work / "stand-in-answers", "--validation-size", 0),
         *("--instructions", bench.work / "alone.jsonl", "--resolution", TILE),
-        *("--set", "method.answers=references", "--set", "method.images=same"),
+        # The lowest limit, so that the teacher adds hardly any answers to those of the file.
+        *("--set", "method.answers=references", "--set", "method.answers_per_request=1"),
+        *("--max-teacher-requests", 40),
     )
     own, alone = runs.follow_ups(student), runs.follow_ups(runs.student("no-context"))
     rouge_l = runs.estimates(
