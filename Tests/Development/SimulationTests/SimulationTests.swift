@@ -9,8 +9,8 @@ struct SimulationTests {
   @Test("keeps every invariant under all faults, in seeds that cover every kind of event")
   func allFaults() {
     var reached = SimulationCounts()
-    // A stuck job is rare; seed 169 has one.
-    for seed: UInt64 in Array(1...trials(8, of: 99)) + [169] {
+    // A stuck job is rare; seed 752 has one.
+    for seed: UInt64 in Array(1...trials(8, of: 99)) + [752] {
       let outcome = simulate(seed: seed, faults: .all)
       #expect(outcome.violations.isEmpty, "\(report(outcome))")
       reached += outcome.counts
