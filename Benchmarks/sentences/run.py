@@ -48,7 +48,22 @@ def real(bench: Bench) -> Iterator[Result]:
     ]
     references = [[answer] for answer in bench.ask(teacher, asked)]
     images = [question.image for question in asked]
-    before = scores.rouge_l(bench.ask(bench.with_one_tile(STUDENT), asked), references)
+    untrained = bench.ask(bench.with_one_tile(STUDENT), asked)
+    before = scores.rouge_l(untrained, references)
+    places = collections.defaultdict(list)
+    for place, question in enumerate(asked):
+        places[question.text].append(place)
+
+    def alt_text_cider(answers: list[str]) -> scores.Scores:
+        return scores.cider(answers[: len(names)], [bench.captions[name] for name in names])
+
+    cider = {"teacher": [answer for (answer,) in references], "before": untrained}
+    yield {
+        "run": "baselines",
+        "alt_text_cider": {
+            name: scores.estimate(alt_text_cider(answers), names) for name, answers in cider.items()
+        },
+    }
 
     for seed in (1, 2):
         # With a higher limit, the second run grows from the first, and so reuses all its answers.
@@ -60,7 +75,8 @@ def real(bench: Bench) -> Iterator[Result]:
             *(("--seed", seed, "--results-from", bench.work / "real-1") if seed > 1 else ()),
         )
         student = bench.work / f"real-{seed}/student"
-        after = scores.rouge_l(bench.ask(student, asked), references)
+        answers = bench.ask(student, asked)
+        after = scores.rouge_l(answers, references)
         control = scores.rouge_l(bench.ask(student, bench.with_other_images(asked)), references)
         figures = {"before": before, "after": after, "control": control}
         figures |= {"gain": after - before, "over_control": after - control}
@@ -69,6 +85,12 @@ def real(bench: Bench) -> Iterator[Result]:
             "answers": training_answers(report),
             "questions": len(asked),
             "rouge_l": {name: scores.estimate(each, images) for name, each in figures.items()},
+            "gain_by_question": {
+                text: round(float(figures["gain"][each].mean()), 1) for text, each in places.items()
+            },
+            "alt_text_cider_gain": scores.estimate(
+                alt_text_cider(answers) - alt_text_cider(untrained), names
+            ),
         }
 
 
@@ -159,6 +181,13 @@ class StandInRuns:
             references.append([photograph.answer([row["question"], row["follow-up"]])])
         return scores.rouge_l(self.bench.ask(model, asked), references)
 
+    def alt_text_results(self, name: str) -> Result:
+        student = self.student(name)
+        before, after = self.alt_text(self.bench.with_one_tile(STUDENT)), self.alt_text(student)
+        control = self.alt_text(student, has_other_images=True)
+        cider = self.estimates(before=before, after=after, gain=after - before, control=control)
+        return {"alt_text_cider": cider}
+
     def estimates(self, **figures: scores.Scores) -> Result:
         return {name: scores.estimate(each, self.names) for name, each in figures.items()}
 
@@ -166,13 +195,9 @@ class StandInRuns:
 def stand_in(bench: Bench) -> Iterator[Result]:
     """A student of the stand-in, and one that learns the same turns without their context."""
     runs = StandInRuns(bench)
-    result = runs.on_photos("stand-in", 400)
-    untrained, student = bench.with_one_tile(STUDENT), runs.student("stand-in")
-    before, after = runs.alt_text(untrained), runs.alt_text(student)
-    control = runs.alt_text(student, has_other_images=True)
-    cider = runs.estimates(before=before, after=after, gain=after - before, control=control)
-    yield result | {"alt_text_cider": cider}
+    yield runs.on_photos("stand-in", 400) | runs.alt_text_results("stand-in")
 
+    untrained, student = bench.with_one_tile(STUDENT), runs.student("stand-in")
     records = [
         {
             "image": record["images"][0],
@@ -195,6 +220,13 @@ def stand_in(bench: Bench) -> Iterator[Result]:
         before=runs.follow_ups(untrained), context=own, no_context=alone, gain=own - alone
     )
     yield {"run": "no-context", "answers": result["answers"], "follow_up_rouge_l": rouge_l}
+
+
+def default_limit(bench: Bench) -> Iterator[Result]:
+    """A student of the stand-in with comd's default limit, which gives the judge more requests."""
+    runs = StandInRuns(bench)
+    result = runs.train("default-limit", "--images", bench.photos(400), "--instructions", QUESTIONS)
+    yield result | runs.alt_text_results("default-limit")
 
 
 def growth(bench: Bench) -> Iterator[Result]:
@@ -229,7 +261,13 @@ def training_answers(report: Result) -> int:
 
 
 def main() -> None:
-    experiments = {"real": real, "speed": speed, "stand-in": stand_in, "growth": growth}
+    experiments = {
+        "real": real,
+        "speed": speed,
+        "stand-in": stand_in,
+        "default-limit": default_limit,
+        "growth": growth,
+    }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
     parser.add_argument("experiments", nargs="+", choices=experiments)
