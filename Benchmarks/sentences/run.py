@@ -243,6 +243,8 @@ def growth(bench: Bench) -> Iterator[Result]:
         json.dumps([request["images"], request["texts"]])
         for name in ("small", "grown")
         for request in read_lines(runs.log(name))
+        # Each start of comd checks the endpoint with one word and no image.
+        if request["images"]
     )
     result["lost_answers"] = len(turns("small") - turns("grown"))
     result["repeated_requests"] = sent.total() - len(sent)
