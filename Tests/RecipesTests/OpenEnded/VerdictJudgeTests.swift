@@ -4,6 +4,7 @@ import ComdMessages
 import ComdOpenEndedRules
 import ComdSettings
 import ComdSharedRules
+import ComdSharedSteps
 import Testing
 
 @Suite("The verdict on long answers", .timeLimit(.minutes(20)))
@@ -67,6 +68,15 @@ struct VerdictJudgeTests {
     let judged = try #require(verdict.judgedAnswers)
     #expect((15...20).contains(judged) && verdict.unmeasuredAnswers == 40 - judged)
     #expect(verdict.overall.after.value == 1 && verdict.hasImproved)
+  }
+
+  @Test("may leave instructions unanswered, which the report does not count as trained on")
+  func unanswered() async throws {
+    let run = try run(instructions: 620)
+    let iteration = try await run.finish().iterations[0]
+    let answered = run.jobs(of: .teacherAnswers).count
+    #expect(iteration.fineTuning?.instructions == answered)
+    #expect(try #require(iteration.pools).tuning > answered)
   }
 
   @Test("pays no judge that could read too few answers for a score")

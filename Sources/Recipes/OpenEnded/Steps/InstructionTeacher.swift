@@ -98,6 +98,7 @@ struct InstructionTeacher {
       reference(of: instruction).map { AnsweredInstruction(instruction, answer: $0) }
     }
     skips.total = taught.count + given.count
+    try run.store.setFact(Fact.answered(iteration: skips.training.iteration), "\(skips.total)")
     return try AnswerFiltering(inputs.preparation).accepted(of: taught, noting: &skips) + given
   }
 

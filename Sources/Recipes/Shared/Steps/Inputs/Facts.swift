@@ -40,6 +40,8 @@ extension Fact {
   package static func fittedImages(iteration: Int) -> String { "fitted_images_\(iteration)" }
   /// The numbers of the instructions whose answers have passed the filters for a fine-tuning run.
   package static func acceptedAnswers(iteration: Int) -> String { "accepted_answers_\(iteration)" }
+  /// How many of a fine-tuning run's instructions have an answer. A limit can leave some without.
+  package static func answered(iteration: Int) -> String { "answered_\(iteration)" }
   /// The number of truncated teacher answers in the student's training data.
   static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
   /// The number of the first instruction that an iteration has added as a follow-up.

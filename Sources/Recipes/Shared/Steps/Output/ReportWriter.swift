@@ -90,6 +90,10 @@ extension RunInputs {
       if settings.method.trainsOnAllInstructions {
         report.iterations[place].fineTuning?.instructions = trainedOn
       }
+      let answered = try store.fact(Fact.answered(iteration: iteration.index))
+      if let count = answered.flatMap({ Int($0) }) {
+        report.iterations[place].fineTuning?.instructions = count
+      }
       let truncated = try store.fact(Fact.answersTruncated(iteration: iteration.index))
       if let count = truncated.flatMap({ Int($0) }), count > 0 {
         report.iterations[place].fineTuning?.answersTruncated = count
