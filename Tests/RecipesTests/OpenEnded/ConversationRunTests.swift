@@ -64,4 +64,17 @@ struct ConversationRunTests {
       !followUps.isEmpty && followUps.allSatisfy { $0.text.ranges(of: $0.imageName).count == 2 })
     #expect(Set(captioned).isDisjoint(with: validation.compactMap(\.request.image)))
   }
+
+  @Test(
+    "groups a follow-up by its keywords only if it is a question",
+    arguments: [
+      ("Tell me more about that.", "follow-up"), ("Say that in one word.", "follow-up"),
+      ("How many are there?", "counting"),
+    ])
+  func skill(text: String, skill: String) {
+    let instruction = Instruction(
+      id: InstructionID(1), messages: [.user("Who is it?"), .assistant("Dogs."), .user(text)],
+      type: .conversation, lineage: .imported(record: "1", turn: 1))
+    #expect(EvaluationQuestion(instruction).skill == skill)
+  }
 }

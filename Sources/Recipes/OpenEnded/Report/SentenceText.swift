@@ -46,6 +46,7 @@ extension InstructionVerdict.Agreement {
     let earlier = "\(format(before.value)) before fine-tuning (a gain of \(change.range))"
     let own = "\(format(after.value)) (95 % interval \(after.range)), against " + earlier
     guard let control, let gainOverControl else { return own }
-    return own + " and \(format(control.value)) with another image (\(gainOverControl.range))"
+    return own
+      + " and \(format(control.value)) with another image (a lead of \(gainOverControl.range))"
   }
 }

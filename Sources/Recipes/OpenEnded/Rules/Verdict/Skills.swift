@@ -6,10 +6,11 @@ extension EvaluationQuestion {
   /// The skill under which a verdict reports this question, such as `counting` or `color`.
   ///
   /// A task type of the user's own is the skill. Otherwise it follows from English keywords, as the
-  /// question types of VQA do (Antol et al. 2015), and is `other` without any.
+  /// question types of VQA do (Antol et al. 2015), and is `other` without any. In a follow-up such
+  /// as "Tell me more", they would mislead.
   public var skill: String {
     if let type, ![.conversation, .detail, .complexReasoning].contains(type) { return type.name }
-    return keywordSkill(of: text)
+    return messages.isFollowUp && !text.contains("?") ? "follow-up" : keywordSkill(of: text)
   }
 }
 
