@@ -248,7 +248,8 @@ def growth(bench: Bench) -> Iterator[Result]:
     )
     result["lost_answers"] = len(turns("small") - turns("grown"))
     result["repeated_requests"] = sent.total() - len(sent)
-    for name, score in (("alt_text_cider", runs.alt_text), ("follow_up_rouge_l", runs.follow_ups)):
+    result |= runs.alt_text_results("grown")
+    for name, score in (("cider", runs.alt_text), ("follow_up_rouge_l", runs.follow_ups)):
         grown, whole = score(runs.student("grown")), score(runs.student("stand-in"))
         result[name] = runs.estimates(grown=grown, from_start=whole, difference=grown - whole)
     yield result
