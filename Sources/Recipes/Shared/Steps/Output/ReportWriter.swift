@@ -91,7 +91,8 @@ extension RunInputs {
         report.iterations[place].fineTuning?.instructions = trainedOn
       }
       let answered = try store.fact(Fact.answered(iteration: iteration.index))
-      if let count = answered.flatMap({ Int($0) }) {
+      // A run's folder is untrusted.
+      if let count = answered.flatMap({ Int($0) }), count >= 0, count <= trainedOn {
         report.iterations[place].fineTuning?.instructions = count
       }
       let truncated = try store.fact(Fact.answersTruncated(iteration: iteration.index))
