@@ -135,6 +135,10 @@ method:
   # models.augmentor, or with your own prompts for the augmentor but no pair_list.txt; 1 with
   # the preset paper.
   # answers_per_request:
+  # Whether the student is also trained on its own untrained answers to other instructions, so
+  # that it keeps following them. This takes no request. Default: true; false with the preset
+  # paper.
+  # replay: true
   # The request limit of the whole run, including previews, retries and reruns, or `none`. With
   # 0, a task uses only the answers of --results-from. Default: 1000 with task.prompt, otherwise
   # 900, or 2000 if method.answers_per_request is 1; none for `comd label`; none with the preset

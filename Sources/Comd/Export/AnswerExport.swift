@@ -20,6 +20,8 @@ package struct AnswerExport {
     /// The answers among them that the run's filters may not have passed.
     package var unfiltered: Int
     package var truncated: Int
+    /// The answers among them that are the untrained student's own.
+    package var replayed: Int
     /// The answers that are left out, because their images are gone.
     package var skipped: Int
   }
@@ -76,7 +78,7 @@ package struct AnswerExport {
     let summary = Summary(
       file: file, answers: kept.count, images: paths.count,
       unfiltered: unfiltered.count(where: hasImages), truncated: kept.count(where: \.isTruncated),
-      skipped: all.count - kept.count)
+      replayed: kept.count(where: \.isReplayed), skipped: all.count - kept.count)
     warn(of: summary, placeholders: kept.count(where: ChatRecord.hasPlaceholder))
     return summary
   }
@@ -86,7 +88,7 @@ package struct AnswerExport {
   {
     if let answers = try AnsweredImages.trainingAnswers(in: store) { return answers }
     let answers = try TrainingAnswers(in: store)
-    if !answers.all.isEmpty { return (answers.accepted, answers.unfiltered) }
+    if !answers.all.isEmpty { return (answers.accepted + answers.replayed, answers.unfiltered) }
     if try store.phase() == .finished {
       throw ComdError.failed("\(run) has no record of any answer that its student was trained on")
     }

@@ -18,6 +18,7 @@ struct OpenEndedCard {
   var teacher: String
   /// What the student was fine-tuned on.
   var answers: [AnsweredInstruction]
+  var replayedAnswers = 0
   /// Whether the user's own answers took the place of the teacher's.
   var usesReferences = false
   var verdict: InstructionVerdict?
@@ -49,6 +50,11 @@ struct OpenEndedCard {
     var sentences = ["It was fine-tuned on \(counted(answers.count, "answer"))\(about)."]
     if followUps > 0 {
       sentences.append("They include \(counted(followUps, "later turn")) of a conversation.")
+    }
+    if replayedAnswers > 0 {
+      sentences.append(
+        "To keep following other instructions, it was also trained on "
+          + "\(counted(replayedAnswers, "answer")) of the base model.")
     }
     if usesReferences {
       sentences.append("Where the dataset had its own answer, that replaced the teacher's.")
@@ -83,7 +89,7 @@ struct OpenEndedCard {
     guard let verdict else { return "It was not compared with its teacher on a validation set." }
     let about = verdict.images > 0 ? " about \(counted(verdict.images, "image"))" : ""
     let questions = counted(verdict.overall.questions, "held-out question")
-    return verdict.result.map(Markdown.text).joined(separator: " ")
+    return verdict.publicResult.map(Markdown.text).joined(separator: " ")
       + "\n\nMeasured on \(questions)\(about)."
   }
 
@@ -115,9 +121,10 @@ extension OpenEndedCard {
   init(_ report: RunReport, _ inputs: RunInputs) throws {
     let settings = inputs.settings
     let saved = report.student?.iteration ?? 0
+    let training = try TrainingAnswers(in: inputs.store, through: saved)
     self.init(
       base: settings.models.student.publicName, teacher: settings.publicTeacherName,
-      answers: try TrainingAnswers(in: inputs.store, through: saved).all)
+      answers: training.all, replayedAnswers: training.replayed.count)
     usesReferences = settings.answers == .references
     verdict = report.instructionVerdict
     weights = settings.device.usesTorch ? .torchAdapter : .merged

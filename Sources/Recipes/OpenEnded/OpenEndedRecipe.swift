@@ -26,14 +26,15 @@ package struct OpenEndedRecipe: Recipe {
 
     // Section 3.2 of the paper: pretraining on filtered captions aligns the projector.
     let student = try await trainer.pretrainProjector(of: inputs.models.student)
-    try await evaluator.evaluate(student, after: 0)
+    let steps = OpenEndedSteps(
+      run, inputs, data: data, untrained: student, augmentor: augmentor, trainer: trainer,
+      evaluator: evaluator)
+    try await steps.evaluate(student, after: 0)
     try await verdictJudge.reserveRequests()
 
     // The teacher writes about 15 instructions with their answers in one reply.
     let pools = try await augmentor.addAnsweredInstructions()
 
-    let steps = OpenEndedSteps(
-      run, inputs, data: data, augmentor: augmentor, trainer: trainer, evaluator: evaluator)
     let completion =
       data.augments
       ? try await competitiveDistillation(of: student, on: pools, with: steps)
@@ -69,14 +70,15 @@ struct OpenEndedSteps {
   let teacher: InstructionTeacher
   let judge: Judge
   let augmentor: Augmentor
+  let replayer: Replayer
   let trainer: VLMTrainer
   let evaluator: Evaluator
 
   var iterations: Int { data.inputs.settings.method.iterations }
 
   init(
-    _ run: RunContext, _ inputs: RunInputs, data: InstructionData, augmentor: Augmentor,
-    trainer: VLMTrainer, evaluator: Evaluator
+    _ run: RunContext, _ inputs: RunInputs, data: InstructionData, untrained: Digest,
+    augmentor: Augmentor, trainer: VLMTrainer, evaluator: Evaluator
   ) {
     self.run = run
     self.data = data
@@ -85,16 +87,27 @@ struct OpenEndedSteps {
     self.evaluator = evaluator
     teacher = InstructionTeacher(run, inputs, data: data)
     judge = Judge(run, inputs, teacher: teacher, data: data)
+    replayer = Replayer(run: run, inputs: inputs, untrained: untrained)
   }
 
-  /// Fine-tunes a student on the teacher's answers, and evaluates the result.
-  func fineTune(_ student: Digest, on pools: Pools, iteration: Int) async throws -> Digest {
-    let trained = try await trainer.fineTune(student, iteration: iteration) { skips in
-      let answers = try teacher.trainingAnswers(to: pools, noting: &skips)
-      try TrainingAnswers.record(answers, iteration: iteration, in: run.store)
-      return answers
+  /// Measures a student's agreement with the teacher, and whether it follows other instructions.
+  func evaluate(_ student: Digest, after iteration: Int) async throws {
+    try await evaluator.evaluate(student, after: iteration) {
+      try await FormChecker(run: run, data: data).check(student, after: iteration)
     }
-    try await evaluator.evaluate(trained, after: iteration)
+  }
+
+  /// Fine-tunes a student on the teacher's answers and on replayed ones, and evaluates the result.
+  func fineTune(_ student: Digest, on pools: Pools, iteration: Int) async throws -> Digest {
+    try await replayer.ask(iteration: iteration) { try teacher.answers(to: pools).all }
+    let trained = try await trainer.fineTune(student, iteration: iteration) { skips in
+      let answers = try teacher.answers(to: pools)
+      let accepted = try teacher.accepted(of: answers, noting: &skips)
+      let replayed = try replayer.answers(beside: answers.all, accepted: accepted)
+      try TrainingAnswers.record(accepted, replayed: replayed, iteration: iteration, in: run.store)
+      return accepted + replayed
+    }
+    try await evaluate(trained, after: iteration)
     return trained
   }
 

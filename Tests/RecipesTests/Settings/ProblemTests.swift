@@ -12,7 +12,7 @@ struct ProblemTests {
     #expect(found.map(\.line) == [10])
     #expect(found.map(\.key) == ["method.threshhold"])
     let known = [
-      "preset", "answers_per_request", "max_teacher_requests", "iterations", "selection",
+      "preset", "answers_per_request", "replay", "max_teacher_requests", "iterations", "selection",
       "candidates_per_answer", "seed", "temperature", "turns", "answers", "scores", "threshold",
       "check_judge", "judge_attempts", "min_new_instructions", "duplicates",
     ]

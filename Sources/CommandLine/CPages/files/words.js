@@ -54,6 +54,7 @@ const descriptions = {
   pretraining: "Pretraining the student",
   answering: "Generating the teacher's answers",
   probing: "Computing features of the images, and fitting a classifier's heads",
+  replaying: "Generating the untrained student's answers to other instructions",
   tuning: "Fine-tuning the student on the teacher's answers",
   evaluating: "Evaluating the student",
   selecting: "Selecting the candidates on which the student is least sure",

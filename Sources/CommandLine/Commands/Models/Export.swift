@@ -116,7 +116,9 @@ struct Export: ParsableCommand {
     if answers, let dir {
       let written = try AnswerExport(ofRun: dir, to: out, terminal).save()
       let about = written.images > 0 ? " about \(written.images) images" : ""
-      return try facts.show(written, or: "\(written.file): \(written.answers) answers\(about)")
+      let replayed = written.replayed > 0 ? ", of which \(written.replayed) are replayed" : ""
+      return try facts.show(
+        written, or: "\(written.file): \(written.answers) answers\(about)\(replayed)")
     }
     guard let dir, !isONNX else {
       let metadata = try exportONNX(

@@ -210,6 +210,12 @@ struct InstructionForecast {
     return candidates.sample(requests: min(left, method.candidateCount(for: toChoose))).instructions
   }
 
+  /// The replayed answers that join some taught ones.
+  private func replayedCount(beside answers: Int, about images: Int) -> Int {
+    guard method.replays, self.images > 0 else { return 0 }
+    return min(Int(Replay.share * Double(answers)), Replay.perImageMax * images)
+  }
+
   private var validationCount: Int {
     plan.validation.count + plan.validationFollowUps + plan.validationImages.count
       * method.instructionsPerRequest
@@ -308,9 +314,17 @@ struct InstructionForecast {
         )
       }
       let unencoded = index > 0 && compared > 0 ? compared : new
+      let replayed = replayedCount(beside: trained, about: trained / perImage)
+      if replayed > 0 {
+        // Replay is the first to need the features of the new images.
+        let answering = seconds(
+          new: unencoded, answered: replayedCount(beside: new, about: new / perImage))
+        phases.append(PhaseForecast(.replaying(iteration), coreSeconds: answering))
+      }
       phases += [
         PhaseForecast(
-          .fineTuning(iteration), coreSeconds: seconds(new: unencoded, trained: trained)),
+          .fineTuning(iteration),
+          coreSeconds: seconds(new: replayed > 0 ? 0 : unencoded, trained: trained + replayed)),
         PhaseForecast(
           .evaluating(iteration),
           coreSeconds: seconds(answered: 3 * questions + MatchedImages.matchesMax * validationCount)

@@ -15,7 +15,17 @@ extension InstructionVerdict {
   private static let growing = "A new --dir with --results-from this run keeps these answers."
 
   /// What to try, the most useful first.
-  package var advice: [String] {
+  package var advice: [String] { adviceOnForgetting + adviceOnOutcome }
+
+  private var adviceOnForgetting: [String] {
+    guard following?.lost.isEmpty == false else { return [] }
+    let remedy =
+      replayedAnswers == nil
+      ? "add --set method.replay=true" : "add examples that ask for them, or lower --learning-rate"
+    return ["If you need the forms of answer that it has lost, \(remedy). " + Self.growing]
+  }
+
+  private var adviceOnOutcome: [String] {
     switch outcome {
     case .improved, .moreSimilar:
       let isOpen = lossCurve.map { $0.trend != .flat } ?? false

@@ -85,6 +85,9 @@ struct InstructionReport {
     verdict.lists = try store.listTrial()
     let lopsided = try store.lopsidedSkills(upTo: saved)
     verdict.lopsidedSkills = lopsided.isEmpty ? nil : lopsided
+    verdict.following = try store.instructionFollowing(after: saved)
+    let replayed = try store.replayedAnswers(iteration: saved).count
+    verdict.replayedAnswers = replayed > 0 ? replayed : nil
     verdict.input = try store.value(inputTrialFact)
     if verdict.images > 0 {
       let blind = try store.results(

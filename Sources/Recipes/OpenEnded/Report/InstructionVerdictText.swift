@@ -27,6 +27,7 @@ extension InstructionVerdict {
       ([headline] + findings).joined(separator: "\n"),
       sentences.map { textTable($0.table.header, $0.table.rows) } ?? "",
       skillTable.map { textTable($0.header, $0.rows) } ?? "",
+      following.map { textTable($0.table.header, $0.table.rows) } ?? "",
       textTable(curveTable.header, curveTable.rows), lossCurve?.text ?? "",
       examplesText("Some of its long answers", sentences?.examples ?? []),
       examplesText("What the student has learned", shownAsLearned),
@@ -66,6 +67,7 @@ extension InstructionVerdict {
       \(overview.html)
       \(sentences.map { htmlTable("Long answers, compared with the teacher's", $0.table) } ?? "")
       \(skillTable.map { htmlTable("Agreement with the teacher, by skill", $0) } ?? "")
+      \(following.map { htmlTable("Instructions that ask for a form of answer", $0.table) } ?? "")
       <p>\(escaped(remarks.joined(separator: " ")))</p>
       \(lossCurve?.html ?? "")
       \(section("Some of its long answers", sentences?.examples ?? []))
@@ -75,7 +77,16 @@ extension InstructionVerdict {
       """
   }
 
-  private var headline: String {
+  private var headline: String { headline(quotingStudent: true) }
+
+  /// The outcome, and what the student has lost.
+  private func headline(quotingStudent: Bool) -> String {
+    let example = quotingStudent ? following?.exampleSentence : nil
+    return [outcomeSentence, following?.lossSentence, example].compactMap(\.self)
+      .joined(separator: " ")
+  }
+
+  private var outcomeSentence: String {
     switch outcome {
     case .improved: "The student has improved."
     case .moreSimilar: "The student's answers have become more similar to the teacher's."
@@ -93,10 +104,14 @@ extension InstructionVerdict {
   /// The outcome, and the measurements that have decided it.
   package var result: [String] { [headline] + measurements }
 
+  /// The same without any of the student's answers.
+  var publicResult: [String] { [headline(quotingStudent: false)] + measurements }
+
   /// What else a user should know about the result, the most important first.
   package var qualifications: [String] {
     earlierSentences + [validationSentence] + warnings + skillSentences
-      + [matchedSentence, iterationSentence, trend, judgeSentence].compactMap(\.self)
+      + [following?.keptSentence, matchedSentence, iterationSentence, trend, judgeSentence]
+      .compactMap(\.self)
   }
 
   private var iterationSentence: String? {
@@ -109,8 +124,8 @@ extension InstructionVerdict {
 
   private var findings: [String] {
     let matched = [matchedSentence].compactMap(\.self)
-    return measurements + earlierSentences + matched + skillSentences + [trend].compactMap(\.self)
-      + advice
+    return measurements + earlierSentences + matched + skillSentences
+      + [following?.keptSentence, trend].compactMap(\.self) + advice
   }
 
   private var earlierSentences: [String] {
@@ -191,7 +206,10 @@ extension InstructionVerdict {
           + "images of the same kind. A skill counts as learned if the student beats both its "
           + "earlier self and the matched control, whose intervals allow for the number of skills.")
     }
-    return sentences + [judgeSentence].compactMap(\.self) + warnings
+    let replay = replayedAnswers.map {
+      "The student was also trained on \($0) of its own untrained answers to other instructions."
+    }
+    return sentences + [replay, judgeSentence].compactMap(\.self) + warnings
   }
 
   private var validationSentence: String {

@@ -87,19 +87,31 @@ struct InstructionTeacher {
     return reply.flatMap { withoutReasoning($0.text) }
   }
 
-  /// The answers that an iteration trains on. The teacher's have to pass the filters, and lose the
-  /// reasoning that a worker may have left in them. The user's own answers are not filtered.
-  func trainingAnswers(to pools: Pools, noting skips: inout SkipReport) throws
-    -> [AnsweredInstruction]
-  {
+  /// The answers for an iteration's fine-tuning, before the filters.
+  struct Answers {
+    /// The teacher's, without the reasoning that a worker may have left in them.
+    var taught: [AnsweredInstruction]
+    /// The user's own.
+    var given: [AnsweredInstruction]
+
+    var all: [AnsweredInstruction] { taught + given }
+  }
+
+  func answers(to pools: Pools) throws -> Answers {
     let instructions = method.trainsOnAllInstructions ? pools.cache[...] : pools.tuning
-    let taught = try run.store.teacherAnswers(to: instructions)
     let given = instructions.compactMap { instruction in
       reference(of: instruction).map { AnsweredInstruction(instruction, answer: $0) }
     }
-    skips.total = taught.count + given.count
+    return Answers(taught: try run.store.teacherAnswers(to: instructions), given: given)
+  }
+
+  /// The answers that an iteration trains on. Only the teacher's have to pass the filters.
+  func accepted(of answers: Answers, noting skips: inout SkipReport) throws -> [AnsweredInstruction]
+  {
+    skips.total = answers.taught.count + answers.given.count
     try run.store.setFact(Fact.answered(iteration: skips.training.iteration), "\(skips.total)")
-    return try AnswerFiltering(inputs.preparation).accepted(of: taught, noting: &skips) + given
+    let filtering = AnswerFiltering(inputs.preparation)
+    return try filtering.accepted(of: answers.taught, noting: &skips) + answers.given
   }
 
   private func reference(of instruction: Instruction) -> String? {

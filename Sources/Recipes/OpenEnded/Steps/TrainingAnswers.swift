@@ -12,7 +12,10 @@ package struct TrainingAnswers {
   /// The teacher's answers for an iteration whose filters have left no record: its fine-tuning has
   /// not begun, or comd 4.0 or earlier has planned it.
   package var unfiltered: [AnsweredInstruction] = []
+  /// The untrained student's own answers in the last of those fine-tuning runs.
+  package var replayed: [AnsweredInstruction] = []
 
+  /// All but the replayed ones.
   package var all: [AnsweredInstruction] { accepted + unfiltered }
 
   /// - Parameter last: the last iteration whose instructions are read.
@@ -23,6 +26,7 @@ package struct TrainingAnswers {
       let numbers: [Int64]? = try store.largeValue(Fact.acceptedAnswers(iteration: iteration))
       acceptedNumbers.formUnion(numbers ?? [])
       pools.append((try store.instructions(iteration: iteration), numbers != nil))
+      if numbers != nil { replayed = try store.replayedAnswers(iteration: iteration) }
     }
     let answers = try store.teacherAnswers(to: pools.flatMap(\.instructions))
     let taught = Dictionary(answers.map { ($0.instruction.id, $0) }) { first, _ in first }
@@ -42,13 +46,21 @@ package struct TrainingAnswers {
 
   /// Notes which answers an iteration trains on. Later, the filters could not be applied again,
   /// because one of them is the user's command.
-  static func record(_ accepted: [AnsweredInstruction], iteration: Int, in store: RunStore) throws {
+  static func record(
+    _ accepted: [AnsweredInstruction], replayed: [AnsweredInstruction], iteration: Int,
+    in store: RunStore
+  ) throws {
+    try store.setLargeValue(Fact.replayedAnswers(iteration: iteration), replayed)
     try store.setLargeValue(
       Fact.acceptedAnswers(iteration: iteration), accepted.map(\.instruction.id.number))
   }
 }
 
 extension RunStore {
+  func replayedAnswers(iteration: Int) throws -> [AnsweredInstruction] {
+    try largeValue(Fact.replayedAnswers(iteration: iteration)) ?? []
+  }
+
   /// The teacher's answers to those of the instructions that have one, without its reasoning.
   func teacherAnswers(to instructions: some Sequence<Instruction>) throws -> [AnsweredInstruction] {
     let listed = try listedAnswers()

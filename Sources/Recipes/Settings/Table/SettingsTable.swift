@@ -220,6 +220,13 @@ public struct SettingsTable: Sendable {
       questions about one image are answered together, too. With 1, each answer has a request to \
       itself.
       """)
+  public let replays = Setting(
+    "method.replay", .boolean, in: .member(\.method.replays), for: [.instructions],
+    needs: [.training], paper: false,
+    help: """
+      Whether the student is also trained on its own untrained answers to other instructions, so \
+      that it keeps following them. This takes no request.
+      """)
   public let maxTeacherRequests = Setting(
     "method.max_teacher_requests", .requestLimit, in: .requestLimit, default: .requestLimit,
     paper: RunSettings.noRequestLimit,

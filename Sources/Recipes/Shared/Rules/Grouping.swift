@@ -1,13 +1,15 @@
 public import ComdMessages
 
 /// An instruction with the teacher's answer: `(V_k, X_k, A_k)` of section 3.3.1.
-public struct AnsweredInstruction: Hashable, Sendable {
+public struct AnsweredInstruction: Hashable, Codable, Sendable {
   public var instruction: Instruction
   public var answer: String
   /// The teacher's answer was truncated at the token limit.
   public var isTruncated: Bool
   /// The teacher's log-probability of each token, in nats; empty if unknown.
   public var logprobs: [Float]
+  /// The answer is not the teacher's, but the untrained student's own.
+  public var isReplayed = false
 
   public init(
     _ instruction: Instruction, answer: String, isTruncated: Bool = false, logprobs: [Float] = []
@@ -65,7 +67,7 @@ public struct TurnGroup: Hashable, Sendable {
 /// that the student cannot overfit to a fixed order. More than `turnsMax` turns are split into
 /// several groups. Text-only instructions are not grouped. Blank answers are dropped, so that the
 /// student is not trained on empty replies. Whitespace around an answer comes from the tokenizer
-/// and is removed.
+/// and is removed. Replayed answers join a group even if it is full, so they add no training step.
 ///
 /// - Parameter seeds: determine the order, and the position of each image (eq. 2).
 /// - Source: Li et al. 2023, section 3.3.1.
@@ -76,10 +78,11 @@ public func groupByImage(
   var groups: [TurnGroup] = []
   var groupOf: [[Message<Digest>]: Int] = [:]
   var random = SeededRandom(seed: seeds.turnOrder(iteration: iteration))
-  for item in random.shuffled(answered.sorted { $0.instruction.id < $1.instruction.id })
+  let sorted = answered.sorted { $0.instruction.id < $1.instruction.id }
+  for item in random.shuffled(sorted.filter { !$0.isReplayed }) + sorted.filter(\.isReplayed)
   where !item.isBlank {
     let prefix = item.instruction.prefixThroughImages
-    if let group = groupOf[prefix], groups[group].turns.count < turnsMax {
+    if let group = groupOf[prefix], item.isReplayed || groups[group].turns.count < turnsMax {
       groups[group].turns.append(item.turn)
     } else {
       if !prefix.isEmpty { groupOf[prefix] = groups.count }
@@ -92,7 +95,7 @@ public func groupByImage(
 
 extension Instruction {
   /// The prompt up to its last image; empty if it has none.
-  fileprivate var prefixThroughImages: [Message<Digest>] {
+  package var prefixThroughImages: [Message<Digest>] {
     var prefix = messages
     while prefix.last?.images.isEmpty == true { prefix.removeLast() }
     while case .text? = prefix.last?.parts.last { prefix[prefix.count - 1].parts.removeLast() }

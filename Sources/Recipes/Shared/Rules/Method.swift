@@ -89,6 +89,8 @@ public struct Method: Hashable, Codable, Sendable {
   public var candidatesPerAnswer: Int?
   /// Whether the judge has to pass a `JudgeTrial`.
   public var checksJudge = true
+  /// Whether the student is also trained on its own untrained answers: see `Replay`.
+  public var replays = true
 
   public init(
     iterations: Int = 4, threshold: Double = 0.33, minNewInstructions: Int? = nil,

@@ -27,6 +27,11 @@ extension RunPhase {
     RunPhase("probing", iteration: iteration)
   }
 
+  /// The untrained student answers other instructions about the training images.
+  public static func replaying(_ iteration: Int) -> RunPhase {
+    RunPhase("replaying", iteration: iteration)
+  }
+
   /// The student is fine-tuned on the teacher's answers.
   public static func fineTuning(_ iteration: Int) -> RunPhase {
     RunPhase("tuning", iteration: iteration)
@@ -81,6 +86,13 @@ extension JobArray {
   public static let judgeTrial = JobArray("judge trial", role: .judge)
   /// The same, with answers to validation questions.
   public static let validationJudgeTrial = JobArray("judge trial on validation", role: .judge)
+  /// The untrained student's answers, indexed by the taught instructions that bring them.
+  public static let replayedAnswers = JobArray("replayed answers", role: .student)
+
+  /// The student's answers to the instructions of `FormCheck`, indexed by their position.
+  public static func formChecks(iteration: Int) -> JobArray {
+    JobArray("form checks \(iteration)", role: .student)
+  }
 
   /// The judgments for the verdict after an iteration.
   public static func validationJudgments(iteration: Int, order: PresentationOrder) -> JobArray {

@@ -74,14 +74,21 @@ public struct RequestBuilder: Sendable {
     greedyAnswer(of: student, as: roles.student, to: instruction)
   }
 
+  /// The same with another token limit than that of the user's instructions.
+  public func greedyAnswer(of student: Digest, to instruction: Instruction, within tokens: Int)
+    -> GenerationRequest
+  {
+    var role = roles.student
+    role.sampling.maxTokens = tokens
+    return greedyAnswer(of: student, as: role, to: instruction)
+  }
+
   /// The beginning of the student's greedy answer, from which its margin is taken.
   ///
   /// A sampled token may be unlikely although the student is sure. A long answer always has some
   /// unlikely token, so only the first 16 count.
   public func scoring(of candidate: Instruction, by student: Digest) -> GenerationRequest {
-    var role = roles.student
-    role.sampling.maxTokens = min(role.sampling.maxTokens, 16)
-    return greedyAnswer(of: student, as: role, to: candidate)
+    greedyAnswer(of: student, to: candidate, within: min(roles.student.sampling.maxTokens, 16))
   }
 
   /// The teacher's greedy answer, with which one from a list is compared.

@@ -164,6 +164,10 @@ public struct InstructionVerdict: Codable, Equatable, Sendable {
   public var lopsidedSkills: [YesShare]?
   /// Absent unless the run has grown from an earlier one.
   public var earlierStudent: EarlierStudent?
+  /// Absent without images, and if the untrained student follows no instructions.
+  public var following: InstructionFollowing?
+  /// How many of its own untrained answers the saved student was trained on; absent if none.
+  public var replayedAnswers: Int?
   /// How the student's resolution was chosen.
   public var input: InputTrial?
 

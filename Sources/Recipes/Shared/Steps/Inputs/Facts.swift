@@ -40,6 +40,10 @@ extension Fact {
   package static func fittedImages(iteration: Int) -> String { "fitted_images_\(iteration)" }
   /// The numbers of the instructions whose answers have passed the filters for a fine-tuning run.
   package static func acceptedAnswers(iteration: Int) -> String { "accepted_answers_\(iteration)" }
+  /// The untrained student's answers that have joined those.
+  package static func replayedAnswers(iteration: Int) -> String { "replayed_answers_\(iteration)" }
+  /// The images about which students get the instructions of `FormCheck`.
+  package static let checkedImages = "checked_images"
   /// How many of a fine-tuning run's instructions have an answer. A limit can leave some without.
   package static func answered(iteration: Int) -> String { "answered_\(iteration)" }
   /// The number of truncated teacher answers in the student's training data.

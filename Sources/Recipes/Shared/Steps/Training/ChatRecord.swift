@@ -43,6 +43,7 @@ package struct ChatRecord: Encodable {
 
   var type: String
   var truncated: Bool
+  var replayed: Bool
   /// Absent in a dataset without any image, which TRL would otherwise refuse for a text model.
   var images: [String]?
   /// For TRL, which computes the loss on the completion only.
@@ -58,6 +59,7 @@ package struct ChatRecord: Encodable {
     let turn = answered.turn.mapImages(path)
     type = answered.instruction.type.name
     truncated = turn.isTruncated
+    replayed = answered.isReplayed
     images = isMultimodal ? turn.images : nil
     prompt = turn.prompt.map { Entry($0, asText: !isMultimodal) }
     completion = [Entry(.assistant(turn.answer), asText: !isMultimodal)]

@@ -67,8 +67,12 @@ package struct Evaluator {
   /// Evaluates the student after an iteration. The teacher does not change, so it is evaluated only
   /// with the student before fine-tuning, whose iteration is 0.
   ///
-  /// - Parameter student: nil if there is none before training, as for a classifier.
-  package func evaluate(_ student: Digest?, after iteration: Int) async throws {
+  /// - Parameters:
+  ///   - student: nil if there is none before training, as for a classifier.
+  ///   - askMore: sends the recipe's own requests of this phase, before the report is written.
+  package func evaluate(
+    _ student: Digest?, after iteration: Int, askMore: () async throws -> Void = {}
+  ) async throws {
     let evaluations = evaluations(of: student, iteration: iteration)
     try await run.phase(.evaluating(iteration)) {
       // The teacher's first replies may show that it needs the other questions too.
@@ -81,6 +85,7 @@ package struct Evaluator {
         let maxMissing = validation?.onlyCalibrates == true ? questions : questions / 4
         try await run.ask(lists, as: stage(of: evaluations), maxMissing: maxMissing)
       } while try validation?.teacherCount?() != teacherCount
+      try await askMore()
       for evaluation in evaluations { try await score(evaluation, iteration: iteration) }
       try inputs.writeReport()
     }
