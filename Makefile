@@ -80,6 +80,7 @@ test-python: ## run the unit tests of the Python scripts
 	@$(call stage,tests of scripts) python3 -m unittest discover -s scripts
 	@$(call stage,tests of Benchmarks/experiments) python3 -m unittest discover -s Benchmarks/experiments
 	@$(call stage,tests of Benchmarks/loop) python3 -m unittest discover -s Benchmarks/loop
+	@$(call stage,tests of Benchmarks/following) python3 -m unittest discover -s Benchmarks/following
 
 demo: build ## run competitive distillation on the built-in Shapes dataset
 	@scripts/demo.sh $(COMD)

@@ -11,8 +11,13 @@ words passes as a sentence.
 import csv
 import json
 import re
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
+
+# The instructions take turns among this many photographs.
+PHOTOGRAPHS = 40
+NEW_TOKENS = 64
 
 WORD = r"\w+(?:['\u2019-]\w+|(?<=\d)[.,:]\d+)*"
 UNITS = "one|two|three|four|five|six|seven|eight|nine"
@@ -38,6 +43,22 @@ def read(part: str) -> list[Check]:
         raise ValueError(f'the part is "test" or "development", not {part!r}')
     with Path(__file__).with_name(f"{part}.csv").open(encoding="utf-8", newline="") as file:
         return [Check(**row) for row in csv.DictReader(file)]
+
+
+def obeyed(
+    part: str, images: Sequence[str], ask: Callable[[list[tuple[str, str]]], list[str]]
+) -> dict[str, int]:
+    """How many instructions of each form a model obeys, and how many in `all`.
+
+    Args:
+        ask: returns the model's replies to pairs of an image and an instruction.
+    """
+    checks, shown = read(part), images[:PHOTOGRAPHS]
+    asked = [(shown[index % len(shown)], check.instruction) for index, check in enumerate(checks)]
+    counts = dict.fromkeys((check.form for check in checks), 0)
+    for check, reply in zip(checks, ask(asked), strict=True):
+        counts[check.form] += obeys(check, reply)
+    return counts | {"all": sum(counts.values())}
 
 
 def obeys(check: Check, reply: str) -> bool:

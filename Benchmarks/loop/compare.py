@@ -22,7 +22,7 @@ import text_only
 import workbench
 import wrong_teacher
 
-# What each arm adds to the command line.
+# What each arm adds to the command line. All but the first also turn off replay.
 # The loop's three iterations train on a third, two thirds and all of its answers, which are as many
 # tokens as the two epochs of plain distillation.
 # The loop and the paper's method are given the resolution that the other arms measure.
@@ -45,6 +45,7 @@ def fine_tuning(settings):
 
 LIKE_THE_LOOP = ["--max-teacher-requests", 2000, *fine_tuning(LOOP_FINE_TUNING)]
 ARMS = {
+    "replay": [],
     "lists": [],
     "plain": [*ONE_ANSWER, "--iterations", 1],
     "restarts": [],
@@ -82,6 +83,8 @@ def run_name(key):
 def train(bench, key, name):
     """Runs or resumes an arm in the folder `name`, and returns its report."""
     options = [*BENCHMARK_OPTIONS.get(bench.benchmark.name, []), *ARMS[key["arm"]]]
+    if key["arm"] != "replay":
+        options.append("--set=method.replay=false")
     if key.get("questions") == "development":
         # It saves measuring the resolution again in each trial.
         options = options if options[:2] == ONE_TILE else [*ONE_TILE, *options]

@@ -234,8 +234,6 @@ class Workbench:
             return self.truth(question) or "N/A"
 
         shown = shown or {question.image: question.image for question in questions}
-        folder = self.work / "answers" / name
-        folder.mkdir(parents=True, exist_ok=True)
         records = [
             {
                 "image": str(self.benchmark.images[shown[question.image]]),
@@ -244,17 +242,24 @@ class Workbench:
             }
             for question in questions
         ]
-        write_lines(folder / "questions.jsonl", records)
-        self.call(
-            *("eval", folder / "questions.jsonl", "--model", student, "--precision", "w8a8"),
-            *("--max-new-tokens", 12, "--features", self.features, "--answers", folder / "replies"),
-        )
-        (replies,) = (folder / "replies").glob("*.jsonl")
         answers = []
-        for question, reply in zip(questions, benchmarks.read_lines(replies), strict=True):
+        for question, reply in zip(questions, self.ask(student, records, name), strict=True):
             is_correct = matches(reply["answer"], truth(question))
             answers.append(Answer(question, is_correct, reply["logprob"]))
         return answers
+
+    def ask(self, student, records, name, new_tokens=12):
+        """The student's replies to records of `comd eval`, which keeps them under `name`."""
+        folder = self.work / "answers" / name
+        folder.mkdir(parents=True, exist_ok=True)
+        write_lines(folder / "questions.jsonl", records)
+        self.call(
+            *("eval", folder / "questions.jsonl", "--model", student, "--precision", "w8a8"),
+            *("--max-new-tokens", new_tokens, "--features", self.features),
+            *("--answers", folder / "replies"),
+        )
+        (replies,) = (folder / "replies").glob("*.jsonl")
+        return benchmarks.read_lines(replies)
 
     def grade_scienceqa(self, student, dataset, name):
         """The student's accuracy on the first questions of ScienceQA's test set, by its replies."""

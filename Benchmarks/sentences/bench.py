@@ -12,8 +12,9 @@ import tempfile
 from typing import Any, NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "loop"))
+sys.path += [str(HERE.parent / "loop"), str(HERE.parent / "following")]
 
+import forms  # noqa: E402
 from shared_features import sharing_features  # noqa: E402
 
 QUESTIONS = HERE / "questions.csv"
@@ -87,6 +88,14 @@ class Bench:
         """A model's greedy answers. comd stores them, so that each is computed once."""
         name = model.parent.name if model.name == "student" else model.name
         return self.answers(model, questions, self.work / "answers" / name, self.features)
+
+    def obeyed(self, model: pathlib.Path) -> dict[str, int]:
+        """How many of the instructions in ../following a model obeys."""
+        return forms.obeyed(
+            self.part,
+            self.split[self.part],
+            lambda pairs: self.ask(model, [Question(*pair) for pair in pairs]),
+        )
 
     def cpu_seconds(self, model: pathlib.Path, questions: list[Question]) -> float:
         """The time to load a model and to answer, without stored features or answers."""

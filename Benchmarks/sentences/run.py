@@ -160,7 +160,7 @@ class StandInRuns:
         folder = self.bench.work / f"{name}-answers"
         if not folder.exists():
             self.bench.call("export", "--dir", self.bench.work / name, "--answers", "--out", folder)
-        return read_lines(folder / "train.jsonl")
+        return [line for line in read_lines(folder / "train.jsonl") if not line["replayed"]]
 
     def alt_text(self, model: pathlib.Path, has_other_images: bool = False) -> scores.Scores:
         """CIDEr against the five human captions."""
@@ -229,6 +229,15 @@ def default_limit(bench: Bench) -> Iterator[Result]:
     yield result | runs.alt_text_results("default-limit")
 
 
+def forgetting(bench: Bench) -> Iterator[Result]:
+    """The instructions that students of the stand-in obey, with and without replay."""
+    runs = StandInRuns(bench)
+    yield {"run": "untrained", "obeyed": bench.obeyed(bench.with_one_tile(STUDENT))}
+    for name, options in (("stand-in", ()), ("no-replay", ("--set", "method.replay=false"))):
+        result = runs.on_photos(name, 400, *options) | runs.alt_text_results(name)
+        yield result | {"obeyed": bench.obeyed(runs.student(name))}
+
+
 def growth(bench: Bench) -> Iterator[Result]:
     """A run that grows from 200 to 400 photographs, beside one that has 400 from the start."""
     runs = StandInRuns(bench)
@@ -270,6 +279,7 @@ def main() -> None:
         "stand-in": stand_in,
         "default-limit": default_limit,
         "growth": growth,
+        "forgetting": forgetting,
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
