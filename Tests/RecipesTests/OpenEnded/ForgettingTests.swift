@@ -112,7 +112,8 @@ struct ForgettingTests {
     let loss =
       "worse at following requests for a long answer and one word: it passes 0 of 32 checks, "
       + "against 32 before."
-    let example = #"Asked "Describe this image in detail.", it replies "a face with a face"."#
+    let example =
+      #"Asked "Describe this image in detail.", it replies in 5 words: "a face with a face""#
     #expect(verdict.result[0].hasSuffix(loss + " " + example))
     #expect(verdict.advice[0].contains("method.replay=true"))
     let card = try String(contentsOfFile: run.folder + "/student/README.md", encoding: .utf8)

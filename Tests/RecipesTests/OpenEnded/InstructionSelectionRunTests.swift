@@ -98,10 +98,11 @@ struct InstructionSelectionRunTests {
     #expect(initial.dropFirst() == (restarts ? [initial[0], initial[0]] : students.dropLast()))
   }
 
-  @Test("does not ask the student if it selects at random")
+  @Test("asks the student about no candidate if it selects at random")
   func random() async throws {
     let (run, outcome) = try await finished(.random)
-    #expect(Set(outcome.questions.joined()).count == 48 && run.count(of: .student) == 0)
+    #expect(Set(outcome.questions.joined()).count == 48)
+    #expect(run.count(of: .student) == run.jobs(of: .formChecks(iteration: 0)).count)
     #expect(outcome.competitions.isEmpty)
   }
 

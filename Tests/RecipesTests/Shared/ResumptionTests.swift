@@ -77,9 +77,9 @@ enum Scenario: CaseIterable, Sendable {
     switch self {
     case .paper, .lists:
       ["evaluating", "judging", "answering", "judge-check", "assessing", "augmenting"]
-    case .bootstrapping: ["bootstrapping", "answering", "assessing", "augmenting"]
+    case .bootstrapping: ["bootstrapping", "evaluating", "answering", "assessing", "augmenting"]
     case .answerLists, .failedAnswerLists: ["evaluating", "answering", "assessing", "augmenting"]
-    case .candidates: ["answering", "assessing", "selecting"]
+    case .candidates: ["evaluating", "answering", "assessing", "selecting"]
     case .taskWithVLM: ["evaluating", "answering", "selecting"]
     case .taskWithClassifier, .activeLearning: ["evaluating", "answering", "probing"]
     case .labeling: ["answering", "probing", "certifying"]

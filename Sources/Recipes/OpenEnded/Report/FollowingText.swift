@@ -19,8 +19,10 @@ extension InstructionFollowing {
     lost.first?.example.map { example in
       let question = example.instruction.split(separator: "\n")
       let asked = question.count > 1 ? "\(question[0]) …" : example.instruction
-      return
-        "Asked \"\(asked)\", it replies \"\(shortened(trimmed(example.after).printableLine))\"."
+      let count = example.after.split(whereSeparator: \.isWhitespace).count
+      let reply = shortened(trimmed(example.after).printableLine)
+      return "Asked \"\(asked)\", it replies in \(count) \(count == 1 ? "word" : "words"): "
+        + "\"\(reply)\""
     }
   }
 

@@ -38,10 +38,13 @@ struct FormChecker {
       .notice("the untrained student ignores most requests for a format, so it gets no replay"))
   }
 
-  /// Those of the validation set, which are encoded anyway, or else training images.
+  /// Those of the validation set, which are encoded anyway, or else training images. Without a
+  /// validation set there is no verdict, so the checks only decide about replay.
   private func images() throws -> [Digest] {
     var images = Set(try data.plan.validationQuestions(in: run.store).flatMap(\.images))
-    if images.isEmpty { images = Set(data.importedPools.cache.flatMap(\.images)) }
+    if images.isEmpty, data.inputs.settings.method.replays {
+      images = Set(data.importedPools.cache.flatMap(\.images))
+    }
     return Array(images.sorted().prefix(FormCheck.imagesMax))
   }
 }

@@ -35,6 +35,8 @@ private func cluster(_ server: ScriptedServer, concurrency: Int = 1) throws -> T
 private func run(_ cluster: TinyCluster, budget: Double) async throws {
   var settings = try RunSettings.load(file: cluster.config)
   settings.budget = budget
+  // Replay needs a worker, to check the student before the teacher is asked.
+  settings.method.replays = false
   let folder = cluster.folder + "/run"
   let ring = try KeyRing.make(
     folder: folder + "/keys", workers: [], control: "tcp://127.0.0.1:1",
