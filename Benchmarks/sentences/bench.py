@@ -77,7 +77,11 @@ class Bench:
         return folder
 
     def train(self, name: str, *options: object) -> dict[str, Any]:
-        """Calls `comd run`, unless the run has finished, and returns its report."""
+        """Calls `comd run`, unless the run has finished, and returns its report.
+
+        Only the run that is named `replay` has replay.
+        """
+        options += ("--set", f"method.replay={json.dumps(name == 'replay')}")
         report = self.work / name / "report.json"
         if not (self.work / name / "student").exists():
             with sharing_features(self.features, report.parent):

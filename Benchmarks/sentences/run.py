@@ -233,8 +233,8 @@ def forgetting(bench: Bench) -> Iterator[Result]:
     """The instructions that students of the stand-in obey, with and without replay."""
     runs = StandInRuns(bench)
     yield {"run": "untrained", "obeyed": bench.obeyed(bench.with_one_tile(STUDENT))}
-    for name, options in (("stand-in", ()), ("no-replay", ("--set", "method.replay=false"))):
-        result = runs.on_photos(name, 400, *options) | runs.alt_text_results(name)
+    for name in ("stand-in", "replay"):
+        result = runs.on_photos(name, 400) | runs.alt_text_results(name)
         yield result | {"obeyed": bench.obeyed(runs.student(name))}
 
 
