@@ -47,7 +47,8 @@ struct FormCheckTests {
     #expect(InstructionFollowing(checks, before: before, after: before)?.lost == [])
     let after = replies { $0.form == .long ? "a face" : $0.form.obedientReply }
     let lost = try #require(InstructionFollowing(checks, before: before, after: after)).lost
-    #expect(lost.map(\.form) == [.long] && lost[0].before == 16 && lost[0].after == 0)
+    try #require(lost.map(\.form) == [.long])
+    #expect(lost[0].before == 16 && lost[0].after == 0)
     #expect(lost[0].example?.after == "a face")
     #expect(InstructionFollowing(checks, before: after, after: before)?.lost == [])
   }
