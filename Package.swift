@@ -122,7 +122,7 @@ let package = Package(
     .systemLibrary(name: "CComdSQLite", path: "Sources/System/CSQLite"),
 
     module("ComdBasics", "Sources/Common/Basics", settings: numeric),
-    module("ComdPlatform", "Sources/Common/Platform", [subprocess, system]),
+    module("ComdPlatform", "Sources/Common/Platform", ["ComdBasics", subprocess, system]),
 
     module("ComdMessages", "Sources/Protocol/Messages", ["ComdBasics"], settings: inlined),
     module(

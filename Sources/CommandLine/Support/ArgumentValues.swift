@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdPlatform
 import ComdSettings
 import Foundation
@@ -35,6 +36,9 @@ struct ArgumentSecrets {
     var shown: String
   }
 
+  private static let url = SharedRegex(/[A-Za-z]+:\/\/|[^\/\s]+:\S*@|[^?\s]+\?[\w-]+=/)
+  private static let key = SharedRegex(/(sk-|hf_)[A-Za-z0-9_-]{20,}/)
+
   private let found: [Secret]
 
   init(_ arguments: [String]) {
@@ -44,15 +48,15 @@ struct ArgumentSecrets {
         flag = String(parts.1).replacing("_", with: "-")
         value = String(parts.2)
       }
-      if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@|[^?\s]+\?[\w-]+=/) != nil {
+      if value.prefixMatch(of: Self.url) != nil {
         let url = RedactedURL(value)
         return url.secrets.isEmpty
           ? nil : Secret(place: place, value: value, shown: url.description)
       }
       // A placeholder such as `EMPTY` is no secret, and may occur in unrelated text.
-      let namesSource = value.prefixMatch(of: /env:|file:/) != nil
+      let namesSource = value.hasPrefix("env:") || value.hasPrefix("file:")
       let isGivenAsKey = flag.hasSuffix("-key") && value.count >= 6 && !namesSource
-      let looksLikeKey = value.wholeMatch(of: /(sk-|hf_)[A-Za-z0-9_-]{20,}/) != nil
+      let looksLikeKey = value.wholeMatch(of: Self.key) != nil
       return isGivenAsKey || looksLikeKey ? Secret(place: place, value: value, shown: "KEY") : nil
     }
   }

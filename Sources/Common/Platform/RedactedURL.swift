@@ -1,3 +1,4 @@
+import ComdBasics
 import Foundation
 
 /// A URL split into what may be shown and what may be a secret.
@@ -18,13 +19,16 @@ public struct RedactedURL: Sendable, CustomStringConvertible {
   /// The URL without `login`. It may contain other secrets.
   public private(set) var withoutLogin: String
 
+  private static let scheme = SharedRegex(/[A-Za-z][A-Za-z0-9+.-]*:\/\//)
+  private static let hostAndPort = SharedRegex(/(\[[0-9A-Fa-f:.]+\]|[^:]*)(:[0-9]*)?/)
+
   public init(_ url: String) {
-    let scheme = url.prefixMatch(of: /[A-Za-z][A-Za-z0-9+.-]*:\/\//)?.output ?? ""
+    let scheme = url.prefixMatch(of: Self.scheme)?.output ?? ""
     let rest = url.dropFirst(scheme.count)
     let authority = rest.prefix { !"/?#".contains($0) }
     let host = authority.split(separator: "@", omittingEmptySubsequences: false).last ?? ""
     let tail = rest.dropFirst(authority.count)
-    guard host.wholeMatch(of: /(\[[0-9A-Fa-f:.]+\]|[^:]*)(:[0-9]*)?/) != nil else {
+    guard host.wholeMatch(of: Self.hostAndPort) != nil else {
       // Probably a password with an unescaped `/`, `?` or `#`: its end is unknown.
       description = "\(scheme)…"
       withoutLogin = url

@@ -66,9 +66,10 @@ extension Language {
     if let value = vocabulary.numbers[word] ?? Language.english.vocabulary.numbers[word] {
       return value
     }
+    guard self == .german else { return nil }
     // German puts the ones first: "dreiundzwanzig".
     let parts = word.split(separator: "und").compactMap { vocabulary.numbers[String($0)] }
-    return self == .german && parts.count == 2 ? parts[0] + parts[1] : nil
+    return parts.count == 2 ? parts[0] + parts[1] : nil
   }
 
   /// The value of two consecutive number words; nil if they are separate numbers.

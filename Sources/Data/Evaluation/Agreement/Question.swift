@@ -25,7 +25,7 @@ struct Question: Sendable {
 
   /// Breaks "Which? A) square B) oval" into lines.
   private static func withChoicesOnLines(_ text: String) -> String {
-    "ABCDEF".reduce(text) { text, letter in
+    "ABCDEF".filter { text.contains($0) }.reduce(text) { text, letter in
       text.replacing(" \(letter)) ", with: "\n\(letter)) ").replacing(
         " (\(letter)) ", with: "\n\(letter)) "
       ).replacing(" \(letter). ", with: "\n\(letter). ")

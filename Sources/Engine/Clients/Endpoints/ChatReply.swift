@@ -1,3 +1,4 @@
+import ComdBasics
 public import ComdMessages
 import Foundation
 
@@ -92,6 +93,8 @@ extension HTTPReply {
 private let completeEndings: Set = [
   "", "stop", "end", "end_turn", "eos", "eos_token", "stop_sequence", "complete", "completed",
 ]
+private let filteredEnding = SharedRegex(/filter|safety|refus|recit|block|prohib|sensit|spii/)
+private let truncatedEnding = SharedRegex(/length|max_/)
 
 let reasoningUsedAllTokens =
   "reasoning used all tokens, which are billed: raise --max-new-tokens, or limit the reasoning "
@@ -111,7 +114,7 @@ private func readAnswer(
   else { return .denied("expected a chat completion, got \(beginning(of: data))") }
   let usage = reply.usage?.tokens ?? .unreported
   let ending = choice.finishReason?.lowercased() ?? ""
-  let isFiltered = ending.contains(/filter|safety|refus|recit|block|prohib|sensit|spii/)
+  let isFiltered = ending.contains(filteredEnding)
   if choice.message.hasRefused || isFiltered {
     return .unusable("the model has refused to answer, or a content filter has", usage)
   }
@@ -119,7 +122,7 @@ private func readAnswer(
   let hidden = reply.usage?.hidden ?? 0
   // Some servers always report `stop`.
   let reachesLimit = maxTokens.map { written >= $0 } ?? false
-  let isTruncated = ending.contains(/length|max_/) || reachesLimit
+  let isTruncated = ending.contains(truncatedEnding) || reachesLimit
   guard !choice.hasError, isTruncated || completeEndings.contains(ending) else {
     let shown = String(ending.prefix(40)).debugDescription
     return .incomplete("the answer has broken off, with the finish reason \(shown)", usage)

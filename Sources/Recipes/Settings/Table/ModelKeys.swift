@@ -79,8 +79,10 @@ public struct ModelKeys: Sendable {
 
   /// The key of the short form that stands for a key; nil for any other key.
   static func shorthand(for key: String) -> String? {
-    key.wholeMatch(of: /(models\.\w+)\.(?:path|endpoint|encoder)/).map { String($0.1) }
+    key.wholeMatch(of: longForm).map { String($0.1) }
   }
+
+  private static let longForm = SharedRegex(/(models\.\w+)\.(?:path|endpoint|encoder)/)
 
   private static let nameFlags: [ModelRole: SettingFlag] = [
     .teacher: SettingFlag("teacher", in: .inputs), .student: SettingFlag("student", in: .student),

@@ -13,7 +13,7 @@ import ComdTaskRules
 ///
 /// Settings are resolved in this order, so a default or a scope may read those above it.
 /// `DefaultRules.swift` has the defaults that are not constant.
-public struct SettingsTable: Sendable {
+public final class SettingsTable: Sendable {
   public let run = Setting(
     "run", .name, in: .member(\.run), default: .runName, pin: .notPinned,
     help: "The run's name in the status and in reports.")
@@ -319,7 +319,7 @@ public struct SettingsTable: Sendable {
     Setting<Double?>(
       "filters." + filter.name, .threshold(of: filter),
       in: .member(\.filters.thresholds[filter.name]),
-      needs: [.training] + (Self.filterNeeds[filter.name] ?? []), pin: .notPinned,
+      needs: [.training] + (SettingsTable.filterNeeds[filter.name] ?? []), pin: .notPinned,
       help: "A filter for the teacher's answers: \(filter.summary).")
   }
   let filterCommand = Setting(

@@ -63,12 +63,11 @@ private struct Painter {
     for (cell, weight) in zip([128, 64, 32, 16, 8, 4, 2, 1], [70, 56, 45, 36, 29, 23, 18, 10]) {
       let points = side / cell + 1
       let grid = (0..<points * points).flatMap { _ in color() }
+      let steps = (0..<side).map { $0.quotientAndRemainder(dividingBy: cell) }
       for index in values.indices {
-        let y = index / 3 / side
-        let x = index / 3 % side
-        let corner = 3 * (y / cell * points + x / cell) + index % 3
-        let down = y % cell
-        let right = x % cell
+        let (row, down) = steps[index / 3 / side]
+        let (column, right) = steps[index / 3 % side]
+        let corner = 3 * (row * points + column) + index % 3
         func across(_ start: Int) -> Int { grid[start] * (cell - right) + grid[start + 3] * right }
         let upper = across(corner)
         let lower = across(corner + 3 * points)

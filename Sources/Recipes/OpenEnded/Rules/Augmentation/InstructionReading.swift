@@ -303,7 +303,7 @@ func isSkipMark(_ line: String) -> Bool {
 func isChatter(_ text: String) -> Bool {
   let said = words(of: text)
   return InstructionWords.chatterOpenings.contains { said.starts(with: $0) }
-    || InstructionWords.chatterPhrases.contains { said.contains($0) }
+    || InstructionWords.chatterPhrases.contains { said.firstIndex(ofRun: $0) != nil }
 }
 
 /// Removes quotation marks, emphasis, or a pair of tags such as `<question>`, around a text.

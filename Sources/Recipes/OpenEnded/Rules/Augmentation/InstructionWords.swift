@@ -65,3 +65,11 @@ enum InstructionWords {
     list.split(separator: ",").map { words(of: String($0)) }
   }
 }
+
+extension Array where Element: Equatable {
+  /// Where `run` first occurs. Unlike the standard library's search, this is specialized, which
+  /// matters for the many phrases that are looked up in every line of a reply.
+  func firstIndex(ofRun run: [Element]) -> Int? {
+    indices.first { self[$0] == run.first && self[$0...].starts(with: run) }
+  }
+}

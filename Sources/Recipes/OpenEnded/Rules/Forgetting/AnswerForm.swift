@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdData
 import ComdMessages
 
@@ -12,6 +13,9 @@ public enum AnswerForm: String, CaseIterable, Codable, Sendable {
 
   /// A reply that repeats a few words without end is not a long answer.
   private static let distinctWordsOfLongAnswer = 18
+  private static let oneSentence = SharedRegex(/[^.!?\n]+[.!]?/)
+  private static let digits = SharedRegex(/[0-9]+\.?/)
+  private static let option = SharedRegex(/(Answer: )?\(?[A-D]([.)].{0,30})?/)
 
   /// Whether a reply to one of `instructions` has this form. It need not be true.
   public func matches(_ reply: String) -> Bool {
@@ -19,11 +23,11 @@ public enum AnswerForm: String, CaseIterable, Codable, Sendable {
     let said = words(of: reply)
     switch self {
     case .long: return Set(said).count >= Self.distinctWordsOfLongAnswer
-    case .sentence: return said.count >= 4 && reply.wholeMatch(of: /[^.!?\n]+[.!]?/) != nil
+    case .sentence: return said.count >= 4 && reply.wholeMatch(of: Self.oneSentence) != nil
     case .oneWord: return said.count == 1
     case .yesOrNo: return said == ["yes"] || said == ["no"]
-    case .number: return reply.wholeMatch(of: /[0-9]+\.?/) != nil
-    case .letter: return reply.wholeMatch(of: /(Answer: )?\(?[A-D]([.)].{0,30})?/) != nil
+    case .number: return reply.wholeMatch(of: Self.digits) != nil
+    case .letter: return reply.wholeMatch(of: Self.option) != nil
     }
   }
 

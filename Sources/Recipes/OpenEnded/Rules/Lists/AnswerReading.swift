@@ -163,18 +163,23 @@ private let labels = ["***", "**", "__", "*", "_", ""].flatMap { emphasis in
     [
       "\(emphasis)\(label)\(emphasis)",
       "\(emphasis)\(label.dropLast())\(emphasis)\(label.suffix(1))",
-    ]
+    ].map { Array($0.utf8) }
   }
 }
 
 private func labelCount(in line: String) -> Int {
-  let plain = line.unicodeScalars.filter { $0 != "*" && $0 != "_" }
-  return InstructionWords.answerLabels.reduce(0) { $0 + plain.ranges(of: $1.unicodeScalars).count }
+  let plain = line.utf8.filter { $0 != UInt8(ascii: "*") && $0 != UInt8(ascii: "_") }
+  return InstructionWords.answerLabels.reduce(0) { count, label in
+    let bytes = Array(label.utf8)
+    return count + plain.indices.count { plain[$0...].starts(with: bytes) }
+  }
 }
 
 private func splitAtLabel(_ line: String) -> (before: String, after: String)? {
-  let text = line.utf8
-  let found = labels.compactMap { text.firstRange(of: $0.utf8) }
+  let text = Array(line.utf8)
+  let found = labels.compactMap { label in
+    text.firstIndex(ofRun: label).map { $0..<$0 + label.count }
+  }
   return found.min { $0.lowerBound < $1.lowerBound }.map { label in
     let before = String(decoding: text[..<label.lowerBound], as: UTF8.self)
     return (before, String(decoding: text[label.upperBound...], as: UTF8.self))

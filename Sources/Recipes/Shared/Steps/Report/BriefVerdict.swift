@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdPlatform
 
 /// What `comd run` and `comd label` print last: the result, what it rests on, and what to do next.
@@ -129,10 +130,12 @@ package struct BriefVerdict {
   /// short remark in parentheses, such as an interval.
   private static func sentences(of paragraph: String) -> [[String]] {
     var sentences: [[String]] = [[]]
-    for match in paragraph.matches(of: /(?:`[^`]*`|\([^()]{1,40}\)| %|\S)+/) {
+    for match in paragraph.matches(of: word) {
       sentences[sentences.count - 1].append(String(match.output))
       if match.output.hasSuffix(".") { sentences.append([]) }
     }
     return sentences.filter { !$0.isEmpty }
   }
+
+  private static let word = SharedRegex(/(?:`[^`]*`|\([^()]{1,40}\)| %|\S)+/)
 }
