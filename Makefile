@@ -23,7 +23,7 @@ TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || e
 # It must not reuse the build plan that `make build` has left there, which lacks the example.
 BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build --disable-build-manifest-caching
 TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
-	$(TEST_PYTHON) -m unittest discover -v -s python/tests
+	scripts/in-memory.sh $(TEST_PYTHON) -m unittest discover -v -s python/tests
 
 # What the runs of tests record about themselves stays out of the home folder.
 export XDG_STATE_HOME := $(CURDIR)/.build/state
@@ -55,15 +55,17 @@ dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks 
 # Simulations use all threads for minutes, so they run after the tests that have timeouts.
 test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
+# Otherwise each of the tests' many comd processes is loaded twice, in order to set this.
+test: export SWIFT_BACKTRACE = registers=none
 # Each child of the PyTorch engine imports transformers, which takes three times as long without bytecode.
 test test-package: export PYTHONDONTWRITEBYTECODE =
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	@command -v curl >/dev/null || scripts/packages.sh curl
 	@$(call stage,compiling the tests) swift build $(RELEASE) --build-tests
-	@$(call stage,Swift tests) swift test $(TESTS) --skip-build $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
+	@$(call stage,Swift tests) scripts/in-memory.sh swift test $(TESTS) --skip-build $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 ifndef ONLY
 	@$(call stage,simulations) swift test $(TESTS) --skip-build --filter '^SimulationTests'
-	@$(call stage,recovery) scripts/recovery.py --comd $(COMD) --seeds 1..$(if $(THOROUGH),2,1)
+	@$(call stage,recovery) scripts/in-memory.sh scripts/recovery.py --comd $(COMD) --seeds 1..$(if $(THOROUGH),2,1)
 	@$(call stage,compiling the example) $(BUILD_EXAMPLE)
 	@$(call stage,Python module and documents) $(TEST_PACKAGE)
 endif

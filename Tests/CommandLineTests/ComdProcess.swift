@@ -58,19 +58,17 @@ final class ComdProcess: Sendable {
   ///   - folder: where its standard output is saved.
   ///   - log: the log level, for this process and the workers that it starts.
   ///   - logFormat: the format of these logs.
-  ///   - filesMax: the limit on open files; nil inherits this process's limit.
   ///   - setUp: a shell command that runs first, such as `umask 002`.
   init(
     _ arguments: [String], in folder: String, log: String = "info", logFormat: String = "text",
-    filesMax: Int? = nil, setUp: String? = nil, variables: [String: String] = [:],
-    reaction: Reaction? = nil
+    setUp: String? = nil, variables: [String: String] = [:], reaction: Reaction? = nil
   ) throws {
     let process = Process()
     let isDevelopment = ["bench", "parity"].contains(arguments.first)
     process.executableURL =
       isDevelopment ? program.map { URL(filePath: $0.path + "-dev") } : program
     process.arguments = arguments
-    if let setUp = filesMax.map({ "ulimit -n \($0)" }) ?? setUp, let program {
+    if let setUp, let program {
       process.executableURL = URL(filePath: "/bin/sh")
       process.arguments =
         ["-c", "\(setUp); exec \"$0\" \"$@\"", program.path] + arguments

@@ -39,10 +39,12 @@ struct DashboardProcessTests {
     try folder.write("report.json", "{}  ")
     let page = try ComdProcess(
       ["dashboard", "--dir", folder.path, "--listen", "127.0.0.1:0", "--exit-with", "\(getpid())"],
-      in: folder.path, filesMax: 60)
+      in: folder.path, setUp: "ulimit -n 60; unset SWIFT_BACKTRACE")
     #expect(await page.line(containing: "watch the run at"))
     let known = try String(contentsOfFile: folder.path("dashboard.json"), encoding: .utf8)
-    // Core dumps are disabled, too.
+    // Core dumps are disabled, too, and a crash report shows no memory.
+    let variables = try String(contentsOfFile: "/proc/\(page.pid)/environ", encoding: .utf8)
+    #expect(variables.contains("SWIFT_BACKTRACE=registers=none"))
     let limits = try String(contentsOfFile: "/proc/\(page.pid)/limits", encoding: .utf8)
     #expect(limits.contains(#/Max core file size +[01] /#))
     let port = try #require(known.firstMatch(of: /localhost:(\d+)/).flatMap { UInt16($0.1) })

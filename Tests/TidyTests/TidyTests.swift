@@ -45,8 +45,9 @@ struct TidyTests {
     let files = try ["Tests", "Examples/extending"].flatMap {
       try Self.files($0, endings: ["Tests.swift"])
     }
+    let pattern = /timeLimit\(\.minutes\((\d+)/
     let limits = files.flatMap { file in
-      file.lines.compactMap { $0.firstMatch(of: /timeLimit\(\.minutes\((\d+)/) }
+      file.lines.compactMap { $0.firstMatch(of: pattern) }
         .map { (path: file.path, minutes: Int($0.1) ?? 0) }
     }
     try #require(!limits.isEmpty)

@@ -19,9 +19,9 @@ struct WeightChecksTests {
         [TensorShape(name: "x", shape: [rows, columns]), TensorShape(name: "y", shape: [2])],
         precision: precision, to: path
       ) { name, range, target in
-        for (index, element) in range.enumerated() {
-          target[index] = name == "x" && element >= broken ? value : 65_504
-        }
+        target.update(repeating: 65_504)
+        guard name == "x", range.upperBound > broken else { return }
+        for index in max(0, broken - range.lowerBound)..<range.count { target[index] = value }
       }
       let store = try TensorStore(safetensors: path)
       // 65,504, the largest f16 number, is valid in every format.

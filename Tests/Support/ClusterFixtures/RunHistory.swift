@@ -19,18 +19,22 @@ public struct RunHistory: Sendable {
 
   /// Adds the log of another coordinator of the same run.
   public mutating func add(_ lines: [String]) {
-    for line in lines {
-      if let found = line.firstMatch(of: /durable: attempt \d+ of (job \d+) accepted/) {
+    let acceptedJob = /durable: attempt \d+ of (job \d+) accepted/
+    let leasedJob = /durable: attempt \d+ of (job \d+) leased/
+    let phase = /durable: phase (.*)/
+    let openedStep =
+      /(fine-tuning \d+ step \d+|pretraining step \d+), attempt (\d+) opened for (\w+)#/
+    let committedStep = /durable: (.* step \d+) committed, attempt (\d+)/
+    for line in lines where line.contains("durable: ") || line.contains(" opened for ") {
+      if let found = line.firstMatch(of: acceptedJob) {
         accepted[found.1, default: 0] += 1
-      } else if let found = line.firstMatch(of: /durable: attempt \d+ of (job \d+) leased/) {
+      } else if let found = line.firstMatch(of: leasedJob) {
         leased[found.1, default: 0] += 1
-      } else if let found = line.firstMatch(of: /durable: phase (.*)/) {
+      } else if let found = line.firstMatch(of: phase) {
         phases.insert(found.1)
-      } else if let found = line.firstMatch(
-        of: /(fine-tuning \d+ step \d+|pretraining step \d+), attempt (\d+) opened for (\w+)#/)
-      {
+      } else if let found = line.firstMatch(of: openedStep) {
         opened[Attempt(step: found.1, attempt: found.2), default: []].insert(found.3)
-      } else if let found = line.firstMatch(of: /durable: (.* step \d+) committed, attempt (\d+)/) {
+      } else if let found = line.firstMatch(of: committedStep) {
         steps[found.1, default: 0] += 1
         members[found.1] = opened[Attempt(step: found.1, attempt: found.2)]
       }

@@ -95,7 +95,10 @@ struct DeliveryTests {
     let server = try loopback.server(limits: limits)
     let client = try loopback.client("a", of: server, limits: limits)
     #expect(await client.connected())
-    let large = Frame((0..<24_000_000).map { UInt8(truncatingIfNeeded: $0 &* 31) })
+    let period = (0..<256).map { UInt8(truncatingIfNeeded: $0 &* 31) }
+    var bytes: [UInt8] = []
+    while bytes.count < 24_000_000 { bytes += period }
+    let large = Frame(bytes)
     try client.send([frame("header"), large])
     let incoming = try #require(await server.nextMessage())
     #expect(incoming.frames[1].bytes == large.bytes)

@@ -1,5 +1,6 @@
 import ComdMessages
 import Foundation
+import TestSupport
 import Testing
 
 @testable import ComdOpenEndedRules
@@ -81,7 +82,7 @@ struct ListPropertyTests {
   /// Checks that each answer comes back unchanged or not at all, and that all come back unless the
   /// list has a trap.
   private func check(_ style: ListStyle, _ questions: [String], read: (String) -> [String?]) {
-    for seed: UInt64 in 1...120 {
+    for seed: UInt64 in 1...trials(30, of: 120) {
       var random = SeededRandom(seed: seed + 1_000 * UInt64(style.testDescription.count))
       let hasTraps = !seed.isMultiple(of: 3)
       let answers: [String] = questions.map { _ -> String in

@@ -102,10 +102,11 @@ struct TaskSplitTests {
 
   /// Ten scenes with 16 images each, named `clipSCENE_NUMBER_rgb.png`.
   private func scenes(_ change: @escaping (Image, Int) -> [UInt8]) throws -> DrawnSplit {
-    try drawSplit(request((0..<160).map { "clip\($0 / 16)_\($0 % 16)_rgb.png" })) { names in
+    let scenes = (0..<10).map { priorImage(8 * $0 + 3) }
+    return try drawSplit(request((0..<160).map { "clip\($0 / 16)_\($0 % 16)_rgb.png" })) { names in
       names.map { name in
         let numbers = name.split { !$0.isNumber }.compactMap { Int($0) }
-        let pixels = change(priorImage(8 * numbers[0] + 3), numbers[1])
+        let pixels = change(scenes[numbers[0]], numbers[1])
         let digest = Digest(words: (UInt64(numbers[0]), UInt64(numbers[1]), 0, 0))
         return (digest, Thumbnail(Image(width: 256, height: 256, pixels: pixels)))
       }
