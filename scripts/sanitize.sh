@@ -17,6 +17,8 @@ race:_swiftEmptyArrayStorage
 # NIO's EventLoopFuture.get(). If an unsafe continuation is resumed before its task has suspended,
 # Swift's runtime synchronizes them without telling the sanitizer.
 race:7NIOCore15EventLoopFutureC3get
+# swift-subprocess guards its process monitor with the standard Mutex, which the sanitizer misses.
+race:Subprocess+Linux.swift
 END
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 thread=("${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread)
