@@ -65,6 +65,23 @@ struct ConversationRunTests {
     #expect(Set(captioned).isDisjoint(with: validation.compactMap(\.request.image)))
   }
 
+  @Test("asks its questions as they are written in every iteration of the loop")
+  func loop() async throws {
+    let inputs = try TinyInputs(
+      instructions: 0, unusedImages: 60, method: "iterations: 3, max_teacher_requests: 150")
+    let run = try MemoryRun(inputs, Workers { Self.reply(to: $0, writesConversations: false) })
+    run.settings.data.instructions = inputs.folder + "/own.csv"
+    try Data(Self.table.utf8).write(to: URL(filePath: run.settings.data.instructions))
+    let pool = try await run.finish(killedAfter: 40).cachePool
+    #expect(run.starts > 2 && run.events.computed.count { $0.job.role != .student } <= 150)
+    #expect(Set(pool.map(\.messages)).count == pool.count)
+
+    let written: Set = ["Caption it.", "Describe it.", "Who is it?", "And where?", "Since when?"]
+    for iteration in 1...3 {
+      #expect(try Set(run.store().instructions(iteration: iteration).map(\.text)) == written)
+    }
+  }
+
   @Test(
     "groups a follow-up by its keywords only if it is a question",
     arguments: [

@@ -135,6 +135,10 @@ struct InstructionForecast {
       let iterations = selected.answering > 0 ? max(0, method.iterations - 1) : 0
       return Array(repeating: selected, count: iterations)
     }
+    // Each iteration asks the examples that name no image about as many further images.
+    if !dealt.isEmpty, plan.requests != nil, method.asksAboutNewImages {
+      return Array(repeating: added, count: max(0, method.iterations - 1))
+    }
     let writesConversations = plan.writesConversations == true
     let writesAnswers =
       method.writesAnswers && (writesConversations || first.contains(where: \.suitsAnswerList))

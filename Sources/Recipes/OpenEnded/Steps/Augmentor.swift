@@ -44,7 +44,7 @@ struct Augmentor {
       } else {
         // A trial that has just failed has left its requests.
         let limit = try allowance.augmentation(in: iteration, pools)
-        try await writeWithoutAnswers(from: pools, limit: limit, iteration: iteration)
+        try await dealAndWrite(after: pools, limit: limit, iteration: iteration)
       }
     }
     return try run.store.tuningPool(of: iteration + 1, after: pools)
@@ -72,24 +72,12 @@ struct Augmentor {
           : settings.requests(toAnswer: open, under: method.withoutAnswerLists)
             - settings.requests(toAnswer: open, under: method)
         let limit = try max(0, plan.firstPoolRequests + allowance.unusedListChecks() - saved)
-        guard try await completeWithoutAnswers(limit: limit) else { return followUps }
+        guard try await dealAndWrite(after: imported, limit: limit, iteration: 0) else {
+          return followUps
+        }
       }
       return try await followUps + writeValidationQuestions(like: imported)
     }
-  }
-
-  /// Asks the examples that name no image about further images. The augmentor gets the rest.
-  ///
-  /// - Returns: false if the augmentor has failed its pilot.
-  private func completeWithoutAnswers(limit: Int) async throws -> Bool {
-    let failedLists = try run.store.jobCount(of: .answeredInstructions(iteration: 0))
-    let dealt = method.dealtInstructions(
-      examples, to: imported, fresh: plan.freshImages, limit: max(0, limit - failedLists))
-    var pools = imported
-    pools.refresh(with: dealt)
-    try run.record([.instructions(Array(pools.tuning), iteration: 1)])
-    let rest = limit - dealt.count - examples.followUpCount(of: pools.tuning)
-    return try await writeWithoutAnswers(from: pools, limit: rest, iteration: 0)
   }
 
   /// Has the teacher write the rest of the first pool with its answers. That is most of a run's
@@ -163,11 +151,28 @@ struct Augmentor {
     try await record(ended, in: array, after: pools, limit: limit, iteration: iteration)
   }
 
+  /// Asks the examples that name no image about further images. The augmentor gets the rest.
+  ///
+  /// - Parameter limit: nil only after the first pool, which then has covered all images.
+  /// - Returns: false if the augmentor has failed its pilot.
+  @discardableResult
+  private func dealAndWrite(after earlier: Pools, limit: Int?, iteration: Int) async throws -> Bool
+  {
+    let failedLists = try run.store.jobCount(of: .answeredInstructions(iteration: iteration))
+    let dealt = try method.dealtInstructions(
+      examples, to: earlier, assessments: run.store.assessments(iteration: iteration),
+      fresh: plan.freshImages, limit: max(0, (limit ?? 0) - failedLists), iteration: iteration)
+    var pools = earlier
+    pools.refresh(with: dealt)
+    try run.record([.instructions(Array(pools.tuning), iteration: iteration + 1)])
+    let rest = limit.map { $0 - dealt.count - examples.followUpCount(of: pools.tuning) }
+    return try await writeWithoutAnswers(from: pools, limit: rest, iteration: iteration)
+  }
+
   /// Records the admitted instructions as the tuning pool of the next iteration.
   ///
   /// - Parameter limit: the most requests for writing and answering them.
   /// - Returns: false if the augmentor has failed its pilot.
-  @discardableResult
   private func writeWithoutAnswers(from pools: Pools, limit: Int?, iteration: Int) async throws
     -> Bool
   {

@@ -60,6 +60,59 @@ struct ConversationRuleTests {
     #expect(Set(dealt.map(\.messages)).count == dealt.count)
   }
 
+  /// A first iteration in which the student has failed at "And?" and at the example for every image.
+  private func assessedPools(_ examples: [UserExample]) -> (Pools, [InstructionID: Assessment]) {
+    var pools = pools(examples)
+    let drafts = (200..<220).flatMap { number -> [InstructionDraft] in
+      let image = imageDigest(UInt64(number))
+      let opening = Message.user("Describe part 1.", images: [image])
+      return [[opening, .assistant("So."), .user("And?")], [.user("Alt?", images: [image])]].map {
+        InstructionDraft(
+          messages: $0, type: .conversation,
+          lineage: .augmented(from: InstructionID(2), iteration: 0))
+      }
+    }
+    pools.refresh(with: drafts)
+    let scores = agreementScores(0)
+    let failed = assess(teacherFirst: scores, studentFirst: scores, threshold: method.threshold)
+    return (pools, Dictionary(uniqueKeysWithValues: pools.tuning.map { ($0.id, failed) }))
+  }
+
+  @Test("ask most often for the example that the student has failed at", arguments: [true, false])
+  func failures(writesConversations: Bool) {
+    let examples =
+      [example("Alt?", scope: .everyImage), example("Describe part 1.", "And?")]
+      + (2...30).map { example("Describe part \($0).") }
+    let (pools, assessments) = assessedPools(examples)
+    let texts: [String]
+    if writesConversations {
+      texts = method.conversationRequests(
+        from: pools, like: UserExamples(examples), assessments: assessments, fresh: fresh,
+        limit: 20, iteration: 1
+      ) { _ in true }.flatMap { $0.turns?.map(\.text) ?? [] }
+    } else {
+      texts = method.dealtInstructions(
+        UserExamples(examples), to: pools, assessments: assessments, fresh: fresh, limit: 100,
+        iteration: 1
+      ).map(\.instruction.text)
+    }
+    #expect(texts.count { $0 == "Describe part 1." } >= 17)
+    #expect(texts.count { $0 == "Alt?" } >= 20 && Set(texts).count > 4)
+  }
+
+  @Test("leave the paper's later iterations to the augmentor")
+  func paper() {
+    let examples = [example("Alt?", scope: .everyImage), example("Who?")]
+    var method = method
+    method.preset = .paper
+    let counts = [0, 1].map {
+      method.dealtInstructions(
+        UserExamples(examples), to: pools(examples), fresh: fresh, limit: 20, iteration: $0
+      ).count
+    }
+    #expect(counts == [20, 0])
+  }
+
   @Test("leave short questions to lists, and lose little to one odd example")
   func oddExample() {
     let short = (1...47).map { draft("Is it number \($0)?", of: imageDigest($0)) }

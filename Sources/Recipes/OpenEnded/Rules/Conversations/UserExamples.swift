@@ -78,6 +78,12 @@ public struct UserExamples: Sendable {
     opened(by: instruction.messages).contains { $0.scope != .ownImages }
   }
 
+  /// The example for any image to which this question or follow-up belongs.
+  fileprivate func forAnyImage(like instruction: Instruction) -> UserExample? {
+    let opening = instruction.messages.prefix { $0.role != .assistant }
+    return opened(by: Array(opening)).first { $0.scope == .anyImage }
+  }
+
   /// Asks the examples that name no image about these images, as they are written.
   ///
   /// Those for every image get half of the requests, and what the others do not need. The two kinds
@@ -87,18 +93,21 @@ public struct UserExamples: Sendable {
   /// - Parameters:
   ///   - unused: images that have no instruction yet; `used` follow them.
   ///   - asked: prompts that are not repeated.
+  ///   - mix: the turns that the examples for any image take; if it is empty, each has one.
   public func deal(
     over unused: [Digest], then used: [Digest] = [], besides asked: Set<[Message<Digest>]> = [],
-    requests: Int, seed: UInt64
+    mix: [UserExample] = [], requests: Int, seed: UInt64
   ) -> [InstructionDraft] {
     var seen: Set<[Message<Digest>]> = []
     let distinct = general.filter { seen.insert($0.opening.instruction.messages).inserted }
     let forEvery = distinct.filter { $0.scope == .everyImage }
     var random = SeededRandom(seed: seed, "dealt examples")
     let others = random.shuffled(distinct.filter { $0.scope == .anyImage })
+    let turns = mix.isEmpty ? others : mix
     let forward = unused + used
     let backward = unused.reversed() + used
 
+    var asked = asked
     var dealt: [InstructionDraft] = []
     var every = (next: 0, requests: 0)
     var other = (next: 0, requests: 0)
@@ -113,12 +122,12 @@ public struct UserExamples: Sendable {
         every.next += 1
       } else if hasOther {
         let (pass, image) = other.next.quotientAndRemainder(dividingBy: backward.count)
-        draft = others[(image + pass) % others.count].opening(about: backward[image])
+        draft = turns[(image + pass) % turns.count].opening(about: backward[image])
         other.next += 1
       } else {
         return dealt
       }
-      if asked.contains(draft.instruction.messages) { continue }
+      guard asked.insert(draft.instruction.messages).inserted else { continue }
       let cost = 1 + followUpCount(of: [draft.instruction])
       if every.requests + other.requests + cost > requests { return dealt }
       if takesEvery { every.requests += cost } else { other.requests += cost }
@@ -130,11 +139,14 @@ public struct UserExamples: Sendable {
 extension Method {
   /// The examples that name no image, as new instructions about the images that need them most.
   ///
-  /// Beside examples with their own images, they leave the augmentor its share of the limit.
+  /// Beside examples with their own images, they leave the augmentor its share of the limit. After
+  /// an assessment, an example is asked more often if the student has failed at it. The paper's
+  /// method has the augmentor write all instructions after the first iteration.
   public func dealtInstructions(
-    _ examples: UserExamples, to pools: Pools, fresh: [Digest], limit: Int
+    _ examples: UserExamples, to pools: Pools, assessments: [InstructionID: Assessment] = [:],
+    fresh: [Digest], limit: Int, iteration: Int = 0
   ) -> [InstructionDraft] {
-    if examples.general.isEmpty { return [] }
+    guard !examples.general.isEmpty, iteration == 0 || asksAboutNewImages else { return [] }
     let imported = pools.imported
     let sources = imported.filter(examples.isGeneral)
     let sourceIDs = Dictionary(
@@ -149,13 +161,19 @@ extension Method {
     let forEvery = available.requests(of: .everyImage).reduce(0, +)
     let rest = limit - min(limit, (limit + imported.count) / 2, forEvery * images.count)
     let forAugmentor = rest * own / max(1, own + anyImage)
+    func example(of id: InstructionID) -> UserExample? { pools[id].flatMap(available.forAnyImage) }
+    let assessed = assessments.filter { example(of: $0.key) != nil }
+    let mix = instructionsToAugment(
+      assessed.isEmpty ? 0 : rest - forAugmentor, in: iteration, pools: pools, assessments: assessed
+    ) { example(of: $0) != nil }
     let dealt = available.deal(
       over: images.filter { !shown.contains($0) }, then: images.filter(shown.contains),
-      besides: Set(pools.cache.map(\.messages)), requests: limit - forAugmentor, seed: seed)
+      besides: Set(pools.cache.map(\.messages)), mix: mix.compactMap(example),
+      requests: limit - forAugmentor, seed: seed)
     return dealt.compactMap { draft in
       sourceIDs[draft.instruction.messages.withPlaceholders].map { source in
         var copy = draft
-        copy.instruction.lineage = .augmented(from: source, iteration: 0)
+        copy.instruction.lineage = .augmented(from: source, iteration: iteration)
         return copy
       }
     }

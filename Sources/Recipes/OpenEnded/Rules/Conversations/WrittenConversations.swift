@@ -34,6 +34,10 @@ public struct RequestedTurn: Hashable, Sendable {
   fileprivate var weight: Int { isLong ? 3 : 1 }
 }
 
+extension [RequestedTurn] {
+  fileprivate var weight: Int { map(\.weight).reduce(0, +) }
+}
+
 extension Instruction {
   /// Whether a request for a conversation can have turns like this prompt's. It has one image, and
   /// no room for a system prompt.
@@ -102,12 +106,6 @@ extension Method {
     let given = pools.imported.filter {
       isUsable($0.id) && !continued.contains($0.messages) && !examples.isForEveryImage($0)
     }
-    let ids = Set(given.map(\.id))
-    let count = limit.map { min($0, 2 * images.count) * answersPerRequest }
-    let sources = instructionsToAugment(
-      count, in: iteration, pools: pools, assessments: assessments, isUsable: ids.contains
-    ).compactMap { pools[$0] }
-
     var known: [InstructionID: [RequestedTurn]?] = [:]
     func turns(like source: Instruction) -> [RequestedTurn]? {
       if let turns = known[source.id] { return turns }
@@ -115,6 +113,26 @@ extension Method {
       known[source.id] = .some(turns)
       return turns
     }
+
+    let ids = Set(given.map(\.id))
+    func draw(_ count: Int?, _ assessments: [InstructionID: Assessment]) -> [Instruction] {
+      instructionsToAugment(
+        count, in: iteration, pools: pools, assessments: assessments, isUsable: ids.contains
+      ).compactMap { pools[$0] }
+    }
+    // Each new image gets the examples for every image anyway.
+    let assessed = assessments.filter { pools[$0.key].map(examples.isForEveryImage) == false }
+    let room = limit.map { min($0, 2 * images.count) * answersPerRequest }
+    let sources: [Instruction]
+    if let room, !assessed.isEmpty, minNewInstructions == nil {
+      // A source with long answers takes several places. The failures have to be among the sources
+      // that fit, and random ones fill what is left.
+      let weight = given.map { turns(like: $0)?.weight ?? 1 }.reduce(0, +)
+      sources = draw(room * given.count / max(1, weight), assessed) + draw(room, [:])
+    } else {
+      sources = draw(room, assessed)
+    }
+
     let unsuited = given.count { turns(like: $0) == nil }
     let separate = listRequests(
       from: sources.filter { turns(like: $0) == nil }[...], about: images,
@@ -154,8 +172,8 @@ private struct ConversationFiller {
     self.capacity = capacity
     for instruction in pools.cache where instruction.images.count == 1 {
       let isForEveryImage = examples.isForEveryImage(instruction)
-      // What was written for the first pool stands for its example.
-      if case .augmented(let id, 0) = instruction.lineage, !isForEveryImage,
+      // What the teacher has written stands for its example.
+      if case .augmented(let id, _) = instruction.lineage, !isForEveryImage,
         let turns = pools[id].flatMap(examples.turns)
       {
         asked[instruction.images[0], default: []].insert(turns.map(\.text))
@@ -172,10 +190,10 @@ private struct ConversationFiller {
   mutating func request(about image: Digest, index: Int) -> AugmentorRequest? {
     var chosen: [Source] = []
     for source in forEveryImage where isNew(source, to: image) { chosen.append(source) }
-    var room = capacity - chosen.flatMap(\.turns).map(\.weight).reduce(0, +)
+    var room = capacity - chosen.flatMap(\.turns).weight
     var isFirst = true
     while let source = sources.first {
-      let weight = source.turns.map(\.weight).reduce(0, +)
+      let weight = source.turns.weight
       guard isFirst || weight <= room else { break }
       sources.removeFirst()
       isFirst = false
