@@ -1,5 +1,6 @@
 """The benchmark's photographs and questions, and the calls of comd that train and ask students."""
 
+import argparse
 import collections
 import csv
 import json
@@ -9,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -21,6 +23,8 @@ QUESTIONS = HERE / "questions.csv"
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
 TILE = 512
 NEW_TOKENS = 64
+# The limit of a run on all 400 photographs.
+REQUESTS = 600
 
 
 class Question(NamedTuple):
@@ -41,6 +45,19 @@ def read_lines(path: pathlib.Path) -> list[Any]:
 
 def write_lines(path: pathlib.Path, records: list[dict[str, Any]]) -> None:
     path.write_text("".join(json.dumps(record) + "\n" for record in records))
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    top = HERE.parent.parent
+    parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
+    parser.add_argument("--part", choices=["test", "development"], default="test")
+    parser.add_argument("--comd", default=str(top / ".build/release/comd"))
+    parser.add_argument("--work", type=pathlib.Path, default=top / "runs/sentences")
+
+
+def cpu_seconds_of_children() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 class Bench:
@@ -77,16 +94,34 @@ class Bench:
         return folder
 
     def train(self, name: str, *options: object) -> dict[str, Any]:
-        """Calls `comd run`, unless the run has finished, and returns its report.
-
-        Only the run that is named `replay` has replay.
-        """
-        options += ("--set", f"method.replay={json.dumps(name == 'replay')}")
+        """Calls `comd run`, unless the run has finished, and returns its report."""
         report = self.work / name / "report.json"
         if not (self.work / name / "student").exists():
-            with sharing_features(self.features, report.parent):
-                print(self.call("run", "--dir", report.parent, *options), flush=True)
+            start = cpu_seconds_of_children()
+            try:
+                with sharing_features(self.features, report.parent):
+                    print(self.call("run", "--dir", report.parent, *options), file=sys.stderr)
+            finally:
+                with (self.work / f"{name}.cpu.jsonl").open("a") as log:
+                    print(cpu_seconds_of_children() - start, file=log)
         return dict(json.loads(report.read_text()))
+
+    def cpu_minutes(self, name: str) -> float:
+        """The CPU time of a run, over all of its starts."""
+        return round(float(sum(read_lines(self.work / f"{name}.cpu.jsonl"))) / 60, 1)
+
+    def held_out_questions(self, teacher: Callable[[list[Question]], list[str]]) -> list[Question]:
+        """The alt text of each photograph, then one other example each, then their follow-ups."""
+        names = self.split[self.part]
+        rows = [self.examples[index % len(self.examples)] for index in range(len(names))]
+        alt_texts = [Question(name, self.alt_text["question"]) for name in names]
+        openings = [Question(name, row["question"]) for name, row in zip(names, rows, strict=True)]
+        follow_ups = [
+            Question(opening.image, row["follow-up"], ((opening.text, answer),))
+            for opening, row, answer in zip(openings, rows, teacher(openings), strict=True)
+            if row["follow-up"]
+        ]
+        return alt_texts + openings + follow_ups
 
     def ask(self, model: pathlib.Path, questions: list[Question]) -> list[str]:
         """A model's greedy answers. comd stores them, so that each is computed once."""
@@ -104,10 +139,9 @@ class Bench:
     def cpu_seconds(self, model: pathlib.Path, questions: list[Question]) -> float:
         """The time to load a model and to answer, without stored features or answers."""
         with tempfile.TemporaryDirectory() as name:
-            folder, start = pathlib.Path(name), os.times()
+            folder, start = pathlib.Path(name), cpu_seconds_of_children()
             self.answers(model, questions, folder, folder / "features")
-            end = os.times()
-        return end.children_user + end.children_system - start.children_user - start.children_system
+            return cpu_seconds_of_children() - start
 
     def answers(
         self,

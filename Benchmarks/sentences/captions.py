@@ -25,6 +25,60 @@ ACTION = re.compile(r"\b(?!wearing|building|clothing|during|something)(\w{3,}ing
 COLOR = re.compile(r"\b(black|white|brown|red|blue|green|yellow|orange|pink|purple|gr[ae]y)\b")
 
 
+# The kinds of question that captions can answer, each under a phrase that all of its wordings have.
+WORDINGS = {
+    "alt text": (
+        "Give this picture a line of alt text.",
+        "Which alt text would suit this image?",
+        "Provide alt text for a screen reader.",
+    ),
+    "in detail": (
+        "Tell me in detail what the picture shows.",
+        "Can you explain the scene in detail?",
+        "Go through what you see, in detail.",
+    ),
+    "colors": (
+        "Name the main colors of the picture.",
+        "What are the dominant colors here?",
+        "Do any colors catch the eye?",
+    ),
+    "where": (
+        "Can you tell where this scene is set?",
+        "Say where the photographer stood.",
+        "So where are we?",
+    ),
+    "place": (
+        "Name the place in the picture.",
+        "Can you tell what place we see?",
+        "Which place does the background suggest?",
+    ),
+    "doing": (
+        "Tell me what they are doing.",
+        "Can you see anyone doing something?",
+        "Say what the one in front is busy doing.",
+    ),
+    "subject": (
+        "Name the subject of the picture.",
+        "Which subject did the photographer choose?",
+        "Can you tell me what the subject is?",
+    ),
+    "": (
+        "What is going on here?",
+        "Say what the scene is about.",
+        "Which event does the picture capture?",
+    ),
+}
+
+
+def kind(question: str) -> str:
+    return next(phrase for phrase in WORDINGS if phrase in question.lower())
+
+
+def rewordings(question: str) -> list[str]:
+    """Other questions of the same kind."""
+    return [wording for wording in WORDINGS[kind(question)] if wording != question]
+
+
 def content_words(text: str) -> set[str]:
     return {word for word in re.findall(r"[a-z]+", text.lower()) if word not in FUNCTION_WORDS}
 
@@ -58,8 +112,8 @@ class Photograph:
 
     def answer(self, questions: Sequence[str]) -> str:
         """The answer to the last of a conversation's questions."""
-        first, last = questions[0].lower(), questions[-1].lower()
-        is_about_place = "where" in first or "place" in first
+        first, last = kind(questions[0]), questions[-1].lower()
+        is_about_place = first in ("where", "place")
         if len(questions) == 1:
             return self._opening(first, is_about_place)
         if "one word" in last:
@@ -69,21 +123,21 @@ class Photograph:
             return f"The surroundings are mostly {self.place[1] if self.place else 'hidden'}."
         return capitalized(self.captions[1])
 
-    def _opening(self, question: str, is_about_place: bool) -> str:
-        if "alt text" in question:
+    def _opening(self, kind: str, is_about_place: bool) -> str:
+        if kind == "alt text":
             return capitalized(self.captions[0])
-        if "in detail" in question:
+        if kind == "in detail":
             others = max(self.captions[1:], key=len)
             return f"This photo shows {self.captions[0]}. {capitalized(others)}"
-        if "colors" in question:
+        if kind == "colors":
             colors = collections.Counter(COLOR.findall(" ".join(self.captions))).most_common(2)
             named = " and ".join(color for color, _ in colors)
             return f"The photo has a lot of {named}." if named else "No color stands out."
         if is_about_place:
             return f"It was taken {self.place[0]}." if self.place else "The place is unclear."
-        if "doing" in question:
+        if kind == "doing":
             return capitalized(self.action[0]) if self.action else "The action is unclear."
-        if "subject" in question and self.subject:
+        if kind == "subject" and self.subject:
             return f"The main subject is {self.subject[0]}."
         return f"In this photo, {self.captions[2]}."
 

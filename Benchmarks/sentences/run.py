@@ -10,43 +10,28 @@ from typing import Any
 
 import scores
 from bench import (
-    HERE,
-    NEW_TOKENS,
     QUESTIONS,
+    REQUESTS,
     STUDENT,
     TILE,
     Bench,
     Question,
+    add_arguments,
     read_lines,
     write_lines,
 )
-from captions import Photograph
+from teachers import REAL_MODEL, RealTeacher, Result, StandInTeacher
 
-from stand_in import StandIn
-
-TEACHER = "HuggingFaceTB/SmolVLM-500M-Instruct"
-REQUESTS = 600
-# Fixed, so that an interrupted run can resume.
-PORT = 8107
-# For a million input and output tokens.
-PRICES = (2.5, 10)
-
-Result = dict[str, Any]
+# The recorded figures of these experiments are those of students without replay.
+WITHOUT_REPLAY = ("--set", "method.replay=false")
 
 
 def real(bench: Bench) -> Iterator[Result]:
     """Two students of the real teacher, whose answers to other photographs are the references."""
     names = bench.split[bench.part]
-    teacher = bench.with_one_tile(TEACHER)
-    rows = [bench.examples[index % len(bench.examples)] for index in range(len(names))]
-    asked = [Question(name, bench.alt_text["question"]) for name in names]
-    openings = [Question(name, row["question"]) for name, row in zip(names, rows, strict=True)]
-    asked += openings + [
-        Question(opening.image, row["follow-up"], ((opening.text, answer),))
-        for opening, row, answer in zip(openings, rows, bench.ask(teacher, openings), strict=True)
-        if row["follow-up"]
-    ]
-    references = [[answer] for answer in bench.ask(teacher, asked)]
+    teacher = RealTeacher(bench)
+    asked = bench.held_out_questions(teacher.answers)
+    references = [[answer] for answer in teacher.answers(asked)]
     images = [question.image for question in asked]
     untrained = bench.ask(bench.with_one_tile(STUDENT), asked)
     before = scores.rouge_l(untrained, references)
@@ -67,10 +52,9 @@ def real(bench: Bench) -> Iterator[Result]:
 
     for seed in (1, 2):
         # With a higher limit, the second run grows from the first, and so reuses all its answers.
-        report = bench.train(
+        result = teacher.train(
             f"real-{seed}",
-            *("--teacher", TEACHER, "--teacher-resolution", TILE, "--max-new-tokens", NEW_TOKENS),
-            *("--images", bench.photos(400), "--instructions", QUESTIONS),
+            *("--images", bench.photos(400), "--instructions", QUESTIONS, *WITHOUT_REPLAY),
             *("--max-teacher-requests", REQUESTS + seed - 1),
             *(("--seed", seed, "--results-from", bench.work / "real-1") if seed > 1 else ()),
         )
@@ -80,9 +64,7 @@ def real(bench: Bench) -> Iterator[Result]:
         control = scores.rouge_l(bench.ask(student, bench.with_other_images(asked)), references)
         figures = {"before": before, "after": after, "control": control}
         figures |= {"gain": after - before, "over_control": after - control}
-        yield {
-            "run": f"real-{seed}",
-            "answers": training_answers(report),
+        yield result | {
             "questions": len(asked),
             "rouge_l": {name: scores.estimate(each, images) for name, each in figures.items()},
             "gain_by_question": {
@@ -97,7 +79,7 @@ def real(bench: Bench) -> Iterator[Result]:
 def speed(bench: Bench) -> Iterator[Result]:
     """The real teacher and its first student write alt text, in alternating rounds."""
     asked = [Question(name, bench.alt_text["question"]) for name in bench.split[bench.part][:16]]
-    models = bench.with_one_tile(TEACHER), bench.work / "real-1/student"
+    models = bench.with_one_tile(REAL_MODEL), bench.work / "real-1/student"
     rounds = [[bench.cpu_seconds(model, asked) / len(asked) for model in models] for _ in range(3)]
     yield {
         "run": "speed",
@@ -113,38 +95,10 @@ class StandInRuns:
     def __init__(self, bench: Bench) -> None:
         self.bench = bench
         self.names = bench.split[bench.part]
-        self.known = {
-            name: Photograph(bench.captions[name]) for name in bench.split["train"] + self.names
-        }
-
-    def log(self, name: str) -> pathlib.Path:
-        return self.bench.work / f"{name}.requests.jsonl"
+        self.teacher = StandInTeacher(bench)
 
     def train(self, name: str, *options: object) -> Result:
-        """Previews a run, and then trains its student."""
-        bench = self.bench
-        photographs = {bench.images / image: self.known[image] for image in bench.split["train"]}
-        preview = bench.work / f"{name}.preview.json"
-        with StandIn(photographs, self.log(name)).serving(PORT) as url:
-            options += ("--teacher", url, "--teacher-price", ",".join(map(str, PRICES)))
-            if not preview.exists():
-                folder = bench.work / name
-                preview.write_text(
-                    bench.call("run", "--dir", folder, *options, "--preview", "--json")
-                )
-            report = bench.train(name, *options)
-        requests = read_lines(self.log(name))
-        cost = sum(
-            PRICES[0] * request["prompt_tokens"] + PRICES[1] * request["completion_tokens"]
-            for request in requests
-        )
-        return {
-            "run": name,
-            "answers": training_answers(report),
-            "requests": len(requests),
-            "cost": round(cost / 1e6, 3),
-            "previewed_cost": round(read_lines(preview)[-1]["teacher_cost"], 3),
-        }
+        return self.teacher.train(name, *options, *WITHOUT_REPLAY)
 
     def on_photos(self, name: str, count: int, *options: object) -> Result:
         return self.train(
@@ -175,7 +129,7 @@ class StandInRuns:
         rows = [row for row in self.bench.examples if row["follow-up"]]
         asked, references = [], []
         for index, name in enumerate(self.names):
-            row, photograph = rows[index % len(rows)], self.known[name]
+            row, photograph = rows[index % len(rows)], self.teacher.known[name]
             history = ((row["question"], photograph.answer([row["question"]])),)
             asked.append(Question(name, row["follow-up"], history))
             references.append([photograph.answer([row["question"], row["follow-up"]])])
@@ -229,15 +183,6 @@ def default_limit(bench: Bench) -> Iterator[Result]:
     yield result | runs.alt_text_results("default-limit")
 
 
-def forgetting(bench: Bench) -> Iterator[Result]:
-    """The instructions that students of the stand-in obey, with and without replay."""
-    runs = StandInRuns(bench)
-    yield {"run": "untrained", "obeyed": bench.obeyed(bench.with_one_tile(STUDENT))}
-    for name in ("stand-in", "replay"):
-        result = runs.on_photos(name, 400) | runs.alt_text_results(name)
-        yield result | {"obeyed": bench.obeyed(runs.student(name))}
-
-
 def growth(bench: Bench) -> Iterator[Result]:
     """A run that grows from 200 to 400 photographs, beside one that has 400 from the start."""
     runs = StandInRuns(bench)
@@ -251,7 +196,7 @@ def growth(bench: Bench) -> Iterator[Result]:
     sent = collections.Counter(
         json.dumps([request["images"], request["texts"]])
         for name in ("small", "grown")
-        for request in read_lines(runs.log(name))
+        for request in read_lines(runs.teacher.log(name))
         # Each start of comd checks the endpoint with one word and no image.
         if request["images"]
     )
@@ -268,10 +213,6 @@ def text_of(message: dict[str, Any]) -> str:
     return " ".join(part["text"] for part in message["content"] if part["type"] == "text")
 
 
-def training_answers(report: Result) -> int:
-    return int(report["iterations"][0]["tuning"]["instructions"])
-
-
 def main() -> None:
     experiments = {
         "real": real,
@@ -279,14 +220,10 @@ def main() -> None:
         "stand-in": stand_in,
         "default-limit": default_limit,
         "growth": growth,
-        "forgetting": forgetting,
     }
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("data", type=pathlib.Path, help="a folder with images/ and captions.txt")
+    add_arguments(parser)
     parser.add_argument("experiments", nargs="+", choices=experiments)
-    parser.add_argument("--part", choices=["test", "development"], default="test")
-    parser.add_argument("--comd", default=str(HERE.parent.parent / ".build/release/comd"))
-    parser.add_argument("--work", type=pathlib.Path, default=HERE.parent.parent / "runs/sentences")
     options = parser.parse_args()
     bench = Bench(options.data, options.work, options.comd, options.part)
     for name in options.experiments:

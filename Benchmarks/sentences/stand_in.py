@@ -1,4 +1,4 @@
-"""An OpenAI-compatible server on loopback, which plays teacher and judge from human captions."""
+"""An OpenAI-compatible server on loopback, which plays every role from human captions."""
 
 import base64
 import contextlib
@@ -6,6 +6,7 @@ import http.server
 import io
 import json
 import pathlib
+import random
 import re
 import threading
 from collections.abc import Iterator
@@ -13,13 +14,14 @@ from typing import Any
 
 import numpy as np
 import numpy.typing as npt
-from captions import Photograph
+from captions import Photograph, rewordings
 from PIL import Image
 
 TOKENS_PER_IMAGE = 400
 JUDGED = re.compile(
     r"\[Question\]\n(.*?)\n\n\[Answer 1\]\n(.*?)\n\[End.*\[Answer 2\]\n(.*?)\n\[End", re.S
 )
+EXAMPLE = re.compile(r"This example may be about another image[^\n]*\n\n(.*)\n\nWrite one", re.S)
 
 
 def fingerprint(file: pathlib.Path | io.BytesIO) -> npt.NDArray[np.float32]:
@@ -40,7 +42,9 @@ def conversation(photograph: Photograph, prompt: str) -> str:
     return json.dumps(turns)
 
 
-def reply(photograph: Photograph, prompts: list[str]) -> str:
+def reply(photograph: Photograph, prompts: list[str], chance: random.Random) -> str:
+    if example := EXAMPLE.match(prompts[-1]):
+        return chance.choice(rewordings(example[1]))
     if "JSON array" in prompts[-1]:
         return conversation(photograph, prompts[-1])
     if judged := JUDGED.search(prompts[-1]):
@@ -71,7 +75,8 @@ class StandIn:
             texts.append("\n".join(part["text"] for part in parts if "text" in part).strip())
             if message["role"] == "user":
                 prompts.append(texts[-1])
-        text = reply(self.photographs[images[0]], prompts) if images else "OK"
+        chance = random.Random(str([request.get("seed"), [image.name for image in images], texts]))
+        text = reply(self.photographs[images[0]], prompts, chance) if images else "OK"
         usage = {
             "prompt_tokens": TOKENS_PER_IMAGE * len(images) + len("".join(texts)) // 4,
             "completion_tokens": 1 + len(text) // 4,
