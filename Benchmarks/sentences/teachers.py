@@ -37,8 +37,13 @@ class RealTeacher:
             *("--teacher", REAL_MODEL, "--teacher-resolution", TILE),
             *("--max-new-tokens", NEW_TOKENS, *options),
         )
-        requests = sum(usage["requests"] for usage in report["tokens"])
-        return {"run": name, "answers": training_answers(report), "requests": requests}
+        tokens = sum(
+            cost["tokens_read"] + cost["tokens_written"]
+            for phase in report["costs"]
+            for role, cost in phase.get("models", {}).items()
+            if role != "student"
+        )
+        return {"run": name, "answers": training_answers(report), "teacher_tokens": tokens}
 
 
 class StandInTeacher:
