@@ -21,6 +21,7 @@ struct InstructionForecast {
   private let examples: UserExamples
 
   private static let tokensOfShortTurn = 25
+  private static let wordsOfSentence = 12
 
   private var method: Method { settings.method }
   private var augments: Bool { plan.augments(under: method) }
@@ -214,10 +215,17 @@ struct InstructionForecast {
     return candidates.sample(requests: min(left, method.candidateCount(for: toChoose))).instructions
   }
 
+  /// Lists have only short answers, unlike conversations.
+  private var hasShortAnswers: Bool {
+    plan.writesConversations != true && firstPoolLists.contains(where: \.includesAnswers)
+  }
+
   /// The replayed answers that join some taught ones.
   private func replayedCount(beside answers: Int, about images: Int) -> Int {
     guard method.replays, self.images > 0 else { return 0 }
-    return min(Int(Replay.share * Double(answers)), Replay.perImageMax * images)
+    let words = answers * (hasShortAnswers ? 1 : Self.wordsOfSentence)
+    let share = Replay.share(ofAnswers: answers, words: words)
+    return min(Int(share * Double(answers)), Replay.perImageMax * images)
   }
 
   private var validationCount: Int {
@@ -262,10 +270,7 @@ struct InstructionForecast {
     let shown = given.instructions + (firstPoolLists.isEmpty ? 0 : added.instructions)
     let perImage = images > 0 ? min(method.turnsMax, max(1, shown / images)) : 1
     var shape = SampleShape.typical
-    // Lists have only short answers, unlike conversations.
-    if added.lists > 0, plan.writesConversations != true {
-      shape.textTokens = Self.tokensOfShortTurn
-    }
+    if hasShortAnswers { shape.textTokens = Self.tokensOfShortTurn }
     shape.textTokens *= perImage
     let student = settings.isExternal(.student) ? nil : try? StudentCost(settings, like: shape)
     /// The student's time for these numbers of instructions.

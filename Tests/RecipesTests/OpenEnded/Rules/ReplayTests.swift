@@ -7,6 +7,7 @@ import Testing
 @Suite("Replay")
 struct ReplayTests {
   private static let question = "How many fish are there?"
+  private static let paragraph = String(repeating: "fish ", count: 30)
   private let seeds = Seeds(run: 1)
 
   private func taught(
@@ -25,15 +26,23 @@ struct ReplayTests {
 
   @Test("asks general instructions, and the user's question in other formats")
   func wordings() {
-    let texts = texts(beside: taught(5_000))
+    let texts = texts(beside: taught(5_000, answer: Self.paragraph))
     let own = ReplayedInstructions.formats.map { Self.question + " " + $0 }
     #expect(Set(texts) == Set(ReplayedInstructions.general + own))
-    #expect(abs(Double(texts.count) / 5_000 - Replay.share) < 0.03)
+  }
+
+  @Test(
+    "grows with the taught words, and not with the number of short answers",
+    arguments: [(300, 1, 120), (5_000, 1, 200), (5_000, 10, 1_000), (2_000, 100, 800)])
+  func amount(answers: Int, words: Int, expected: Int) {
+    let answer = String(repeating: "fish ", count: words)
+    #expect(abs(texts(beside: taught(answers, answer: answer)).count - expected) < expected / 5)
   }
 
   @Test("gives an image a few different instructions, however many answers it has")
   func perImage() {
-    let items = Replay.items(beside: taught(6_000, perImage: 30), seeds: seeds)
+    let answers = taught(6_000, perImage: 30, answer: Self.paragraph)
+    let items = Replay.items(beside: answers, seeds: seeds)
     let byImage = Dictionary(grouping: items.map(\.instruction), by: \.images)
     #expect(byImage.count == 200)
     #expect(byImage.values.allSatisfy { Set($0.map(\.text)).count == Replay.perImageMax })
@@ -51,8 +60,9 @@ struct ReplayTests {
   func taughtInstruction() {
     let general = ReplayedInstructions.general[0]
     let other = AnsweredInstruction(instruction(9_999, general.uppercased()), answer: "A fish.")
-    #expect(texts(beside: taught(2_000)).contains(general))
-    #expect(!texts(beside: taught(2_000) + [other]).contains(general))
+    let answers = taught(2_000, answer: Self.paragraph)
+    #expect(texts(beside: answers).contains(general))
+    #expect(!texts(beside: answers + [other]).contains(general))
   }
 
   @Test("drops a reply to the user's question unless it agrees with a short taught answer")

@@ -26,8 +26,6 @@ public enum Replay {
     }
   }
 
-  /// The probability that a taught answer brings a replayed one, and the most that an image gets.
-  public static let share = 0.4
   public static let perImageMax = 2
   /// A longer answer is trained on without an end, so the student does not learn to stop there.
   public static let tokensMax = 48
@@ -35,15 +33,29 @@ public enum Replay {
   private static let reformattedEvery = 3
   private static let reformattedCharactersMax = 300
 
-  /// What to ask the untrained student. An item depends only on the taught answer that brings it,
-  /// so a later iteration asks only about its new answers.
+  /// The probability that a taught answer brings a replayed one.
+  ///
+  /// The loss is a mean over tokens, so replayed sentences would drown out answers of one word.
+  /// Their number therefore follows the taught words, once there are enough to cover all forms.
+  ///
+  /// - Parameter words: of all taught answers together.
+  public static func share(ofAnswers answers: Int, words: Int) -> Double {
+    let (shareMax, enoughForAllForms, wordsPerReplay) = (0.4, 200, 50)
+    let wanted = max(enoughForAllForms, words / wordsPerReplay)
+    return min(shareMax, Double(wanted) / Double(max(1, answers)))
+  }
+
+  /// What to ask the untrained student. An item's wording depends only on the taught answer that
+  /// brings it, so a later iteration can reuse the replies.
   public static func items(beside taught: [AnsweredInstruction], seeds: Seeds) -> [Item] {
     let taughtTexts = Set(Set(taught.map(\.instruction.text)).map { contentWords(of: $0) })
+    let taughtWords = taught.lazy.map { words(of: $0.answer).count }.reduce(0, +)
+    let share = share(ofAnswers: taught.count, words: taughtWords)
     var textsByImages: [[Digest]: [String]] = [:]
     return taught.sorted { $0.instruction.id < $1.instruction.id }.compactMap { source in
       let images = source.instruction.images
       guard textsByImages[images, default: []].count < perImageMax,
-        let item = item(beside: source, seeds: seeds),
+        let item = item(beside: source, share: share, seeds: seeds),
         !taughtTexts.contains(contentWords(of: item.instruction.text)),
         !textsByImages[images, default: []].contains(item.instruction.text)
       else { return nil }
@@ -52,7 +64,8 @@ public enum Replay {
     }
   }
 
-  private static func item(beside source: AnsweredInstruction, seeds: Seeds) -> Item? {
+  private static func item(beside source: AnsweredInstruction, share: Double, seeds: Seeds) -> Item?
+  {
     let taught = source.instruction
     var random = SeededRandom(seed: seeds.draw("replay", item: taught.id.number))
     guard random.unit() < share, !source.isBlank else { return nil }
