@@ -40,7 +40,9 @@ public enum Replay {
   ///
   /// - Parameter words: of all taught answers together.
   public static func share(ofAnswers answers: Int, words: Int) -> Double {
-    let (shareMax, enoughForAllForms, wordsPerReplay) = (0.4, 200, 50)
+    let shareMax = 0.4
+    let enoughForAllForms = 200
+    let wordsPerReplay = 50
     let wanted = max(enoughForAllForms, words / wordsPerReplay)
     return min(shareMax, Double(wanted) / Double(max(1, answers)))
   }
