@@ -57,23 +57,33 @@ class Comparison:
         figures = {"scores": self.estimates(self.score(model)), "obeyed": self.bench.obeyed(model)}
         return {"run": f"{self.name}-untrained"} | figures
 
-    def trained(self, arm: str, seed: int) -> Result:
-        """Trains a student, and compares it with the default one of its seed, if that exists."""
-        bench, name, student = self.bench, self.run(arm, seed), self.student(arm, seed)
+    def requests(self, arm: str) -> int:
+        """The limit at which an arm costs about as much as the default."""
+        # The paper asks one question in a request. The stand-in's default asks several.
+        return 2 * REQUESTS if arm == "paper" and self.name == "stand-in" else REQUESTS
+
+    def train(self, arm: str, seed: int) -> Result:
         default = self.student("default", seed)
         options = [
-            *("--images", bench.photos(400), "--instructions", QUESTIONS, "--resolution", TILE),
-            *("--max-teacher-requests", REQUESTS, "--seed", seed, *ARMS[arm]),
+            *("--images", self.bench.photos(400), "--instructions", QUESTIONS),
+            *("--resolution", TILE, "--max-teacher-requests", self.requests(arm)),
+            *("--seed", seed, *ARMS[arm]),
         ]
         # Both arms send the same requests, which take the real teacher minutes.
         if arm == "no-replay" and self.name == "real" and default.exists():
             options += ["--results-from", default.parent]
-        result = self.teacher.train(name, *options)
+        return self.teacher.train(self.run(arm, seed), *options)
 
+    def trained(self, arm: str, seed: int) -> Result:
+        """Trains a student, and compares it with the default one of its seed, if that exists."""
+        bench = self.bench
+        student = self.student(arm, seed)
+        default = self.student("default", seed)
+        result = self.train(arm, seed)
         verdict = json.loads((student.parent / "report.json").read_text())["instruction_verdict"]
         own = self.score(student)
         result |= {
-            "cpu_minutes": bench.cpu_minutes(name),
+            "cpu_minutes": bench.cpu_minutes(self.run(arm, seed)),
             "lost": [each["form"] for each in verdict["following"]["forms"] if each["is_lost"]],
             "obeyed": bench.obeyed(student),
             "scores": self.estimates(own),

@@ -60,7 +60,7 @@ struct ConversationRuleTests {
     #expect(Set(dealt.map(\.messages)).count == dealt.count)
   }
 
-  /// A first iteration in which the student has failed at "And?" and at the example for every image.
+  /// A first iteration in which the student failed at "And?" and at the example for every image.
   private func assessedPools(_ examples: [UserExample]) -> (Pools, [InstructionID: Assessment]) {
     var pools = pools(examples)
     let drafts = (200..<220).flatMap { number -> [InstructionDraft] in
