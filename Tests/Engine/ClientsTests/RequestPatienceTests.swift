@@ -38,10 +38,22 @@ struct RequestPatienceTests {
   func refusals() {
     func isOver(after count: Int, every pause: Duration) -> Bool {
       var refusals = RequestRefusals()
-      return (0..<count).map { refusals.add(at: .zero + pause * $0) }.last == true
+      return (0..<count).map {
+        refusals.add(at: .zero + pause * $0, totals: .init(answers: $0, refusals: $0 + 1))
+      }.last == true
     }
     #expect(isOver(after: 11, every: .seconds(60)) && !isOver(after: 10, every: .seconds(60)))
     #expect(!isOver(after: 3, every: .seconds(900)) && !isOver(after: 100, every: .seconds(1)))
+  }
+
+  @Test("blames a request later where other requests are refused too", arguments: [0, 1, 3])
+  func sharedRefusals(othersPerAnswer: Int) {
+    var refusals = RequestRefusals()
+    let count = (1...100).first { count in
+      let totals = RequestRefusals.Totals(answers: count, refusals: count * (1 + othersPerAnswer))
+      return refusals.add(at: .zero + .seconds(600 * count), totals: totals)
+    }
+    #expect(count == 10 + 20 * othersPerAnswer)
   }
 
   @Test("expires at a request's third failure, or at the sixth outage")

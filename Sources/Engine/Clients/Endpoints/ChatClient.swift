@@ -30,8 +30,11 @@ public actor ChatClient {
   private var inFlight = 0
   /// Raised when a request may be sent.
   private nonisolated let slotIsFree = Signal()
-  /// No request is sent before this time.
-  private var pausedUntil = Moment.zero
+  private var throttle = Throttle()
+  /// Raises `slotIsFree` when the throttle allows the next request.
+  private var alarm: Task<Void, any Error>?
+  /// The number of responses that have told a request to wait.
+  private var refusalCount = 0
   /// The number of requests that the server has completed, and the time of the last one.
   public private(set) var answers = 0
   private var servedAt: Moment?
@@ -114,8 +117,10 @@ public actor ChatClient {
       scores = simpler
       lastError = "it has refused that before"
     }
+    var goesFirst = false
     while true {
-      try await acquireSlot()
+      let departure = try await acquireSlot(goesFirst: goesFirst)
+      goesFirst = false
       if let reason = failures.reasonToGiveUp(outages: outages) {
         releaseSlot()
         return .refused(reason)
@@ -129,12 +134,11 @@ public actor ChatClient {
         // Some servers fail on a schema or on logprobs instead of rejecting them.
         scores = .plain
       }
-      let sent = now
       let reply = try await sendUntilLate(request, images, scores, isFirst: failures.count == 0)
       switch reply {
       case .answer(let result, _):
-        served()
-        patience.answered(after: now - sent)
+        served(departure)
+        patience.answered(after: now - departure.time)
         let known = accepted[request.form]
         // Once free text has been answered with logprobs, it keeps them.
         let isNewFallback = scores > (known ?? first) && !(isText && known != nil)
@@ -152,7 +156,7 @@ public actor ChatClient {
         }
         return reply
       case .refused(let reason, _):
-        served()
+        served(departure)
         // If the server has taken this form of request before, a simpler one would not help.
         let isAccepted = (isText || isTask) && accepted[request.form].map { scores >= $0 } == true
         guard let simpler = scores.simpler(for: request.form), !isAccepted, !skipsRetries else {
@@ -162,22 +166,24 @@ public actor ChatClient {
         scores = simpler
         lastError = reason
       case .unusable, .incomplete:
-        served()
+        served(departure)
         return reply
       case .busy(let reason, let time):
         busy = (busy?.since ?? now, reason)
         if answers == 0, notices.isEmpty {
           notify("waiting until the endpoint accepts a request: \(reason)")
         }
-        limit.refused(accepted: inFlight)
+        let pauses = throttle.refused(departure, at: now, inFlight: inFlight, retryAfter: time)
         if await isAtFault(&refusals) { return .refused("only this request: \(reason)") }
-        pause(max(time ?? .zero, .seconds(1)), since: sent)
+        goesFirst = pauses && refusals.mayGoFirst
       case .unpaid(let reason):
         if options.stopsEarly, answers == 0 { throw stop(reason) }
         if await isAtFault(&refusals) { return .refused("only this request: \(reason)") }
         // The request itself is repeated, because the credit may still suffice for a check.
         noteOutage(reason)
-        if pause(unpaidPause, since: sent) { unpaidPause = min(unpaidPause * 2, Self.pauseMax) }
+        if throttle.pause(unpaidPause, after: departure, at: now) {
+          unpaidPause = min(unpaidPause * 2, Self.pauseMax)
+        }
       case .away:
         isDoubted = true
       case .trouble(let reason), .denied(let reason):
@@ -194,7 +200,9 @@ public actor ChatClient {
   ///
   /// - Returns: whether that has gone on for long, although the server answers other requests.
   private func isAtFault(_ refusals: inout RequestRefusals) async -> Bool {
-    guard refusals.add(at: now) else { return false }
+    refusalCount += 1
+    let totals = RequestRefusals.Totals(answers: answers, refusals: refusalCount)
+    guard refusals.add(at: now, totals: totals) else { return false }
     refusals = RequestRefusals()
     if let servedAt, now - servedAt < .seconds(30) { return true }
     return await passesCheck()
@@ -345,7 +353,8 @@ public actor ChatClient {
   // MARK: Rate limiting
 
   /// Waits until one more request may be sent.
-  private func acquireSlot() async throws {
+  private func acquireSlot(goesFirst: Bool) async throws -> Throttle.Departure {
+    if goesFirst { try await Task.sleep(for: throttle.resumesAt - now) }
     while true {
       if Task.isCancelled || failure != nil {
         // Another request may be waiting for the signal that this one has got.
@@ -356,19 +365,25 @@ public actor ChatClient {
         if isBeingChecked { await slotIsFree.wait() } else { try await waitForAnswer() }
         continue
       }
-      let pause = pausedUntil - now
-      if pause > .zero {
-        try await Task.sleep(for: pause)
-        continue
-      }
       if inFlight < min(limit.value, slowStartLimit ?? limit.value) {
-        if inFlight == 0 { heardAt = now }
-        inFlight += 1
-        if inFlight < limit.value { slotIsFree.raise() }
-        return
+        let wait = throttle.nextTime(inFlight: inFlight, goesFirst: goesFirst) - now
+        if wait <= .zero { return takeSlot() }
+        alarm?.cancel()
+        alarm = Task { [slotIsFree] in
+          try await Task.sleep(for: wait)
+          slotIsFree.raise()
+        }
       }
       await slotIsFree.wait()
     }
+  }
+
+  private func takeSlot() -> Throttle.Departure {
+    if inFlight == 0 { heardAt = now }
+    let departure = throttle.send(at: now, inFlight: inFlight)
+    inFlight += 1
+    if inFlight < limit.value { slotIsFree.raise() }
+    return departure
   }
 
   private func releaseSlot() {
@@ -411,24 +426,14 @@ public actor ChatClient {
     slowStartLimit = 1
   }
 
-  private func served() {
+  private func served(_ request: Throttle.Departure) {
     answers += 1
     servedAt = now
-    limit.answered(at: now)
+    limit.answered(at: now, after: now - request.time, inFlight: inFlight)
     isDoubted = false
     outage = nil
     busy = nil
     unpaidPause = .seconds(1)
     if let current = slowStartLimit { slowStartLimit = current < limit.value ? current + 1 : nil }
-  }
-
-  /// Requests that were sent before a pause began do not make it longer.
-  ///
-  /// - Returns: whether a pause has begun.
-  @discardableResult
-  private func pause(_ time: Duration, since sent: Moment) -> Bool {
-    guard sent >= pausedUntil else { return false }
-    pausedUntil = now + time
-    return true
   }
 }

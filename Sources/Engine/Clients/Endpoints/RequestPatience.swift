@@ -38,15 +38,30 @@ struct RequestRefusals: Sendable {
   /// A single `Retry-After` may be as long as `timeMax`.
   private static let countMin = 10
 
-  private var first: Moment?
+  /// The responses to all requests of a client.
+  struct Totals: Sendable {
+    var answers: Int
+    var refusals: Int
+  }
+
+  private var first: (time: Moment, totals: Totals)?
   private var count = 0
 
+  /// Whether the request may be the first after a pause. Otherwise it could be refused each time
+  /// that it is next in line. A request that is too large must not always be first.
+  var mayGoFirst: Bool { !count.isMultiple(of: 2) }
+
+  /// - Parameter totals: including this refusal.
   /// - Returns: whether to stop retrying the request, provided that other requests succeed.
-  mutating func add(at now: Moment) -> Bool {
-    let first = first ?? now
+  mutating func add(at now: Moment, totals: Totals) -> Bool {
+    let first = first ?? (now, totals)
     self.first = first
     count += 1
-    return now - first >= Self.timeMax && count >= Self.countMin
+    // Where others are refused often too, this keeps the chance of a wrong blame below 1e-8.
+    let others = totals.refusals - first.totals.refusals - (count - 1)
+    let answers = totals.answers - first.totals.answers
+    let excused = answers > 0 ? 20 * others / answers : 0
+    return now - first.time >= Self.timeMax && count >= Self.countMin + excused
   }
 }
 
