@@ -171,12 +171,12 @@ struct InstructionForecast {
   /// What the lists of answers take; nil if the run has none. A token is about four bytes of text.
   var lists: AnswerListForecast? {
     let writesConversations = plan.writesConversations == true
-    let suitable = writesConversations ? first : first.filter(\.suitsAnswerList)
     let given = given
     let written = [added] + later
     let pairs = written.map(\.listed).reduce(0, +)
     let pairLists = written.map(\.lists).reduce(0, +)
     guard given.lists + pairLists > 0, method.iterations > 0 else { return nil }
+    let suitable = writesConversations ? first : first.filter(\.suitsAnswerList)
     let questionTokens = suitable.map(\.text.utf8.count).reduce(0, +) / max(1, suitable.count) / 4
     // The tokens of the prompt's wording, of an item's number, and of a short labeled answer.
     let wording = 120

@@ -6,7 +6,8 @@ package struct LeakFilter {
   private let sample: GroupedSample
   /// The first evaluated image of each group that has one.
   private let evaluatedByGroup: [String: String]
-  private let relatives: [Relative]
+  /// The evaluated image of each relative, by the checksum of its pixels.
+  private let evaluatedByChecksum: [UInt64: String]
   /// The relatives whose near-duplicates are excluded, too, and not only their exact copies.
   private let distinctiveRelatives: [Relative]
   /// The images that were already checked for near-duplicates when they were grouped.
@@ -19,12 +20,14 @@ package struct LeakFilter {
     let byGroup = Dictionary(names.map { (sample.group(of: $0), $0) }) { first, _ in first }
     self.sample = sample
     evaluatedByGroup = byGroup
-    relatives = (names + sample.names).compactMap { name in
+    let relatives: [Relative] = (names + sample.names).compactMap { name in
       guard let evaluated = byGroup[sample.group(of: name)], let thumbnail = thumbnail(name) else {
         return nil
       }
       return (evaluated, thumbnail)
     }
+    let checksums = relatives.map { ($0.thumbnail.checksum, $0.evaluated) }
+    evaluatedByChecksum = Dictionary(checksums) { first, _ in first }
     // If most images look alike, resemblance says nothing.
     distinctiveRelatives = sample.hasLookalikes ? [] : Self.distinctive(relatives, sample.grouping)
     compared = sample.grouping == .auto ? Set(sample.names) : []
@@ -51,11 +54,11 @@ package struct LeakFilter {
 
   /// The reason to exclude an image of another group for what it looks like.
   package func exclusion(of name: String, byLook thumbnail: Thumbnail) -> ImageExclusion? {
-    if let equal = relatives.first(where: { $0.thumbnail.checksum == thumbnail.checksum }) {
-      return .nearDuplicate(of: equal.evaluated)
-    }
+    if let equal = evaluatedByChecksum[thumbnail.checksum] { return .nearDuplicate(of: equal) }
     if compared.contains(name) { return nil }
-    let similar = distinctiveRelatives.first { thumbnail.resembles($0.thumbnail) }
-    return similar.map { .nearDuplicate(of: $0.evaluated) }
+    let similar = distinctiveRelatives.indices.first {
+      thumbnail.resembles(distinctiveRelatives[$0].thumbnail)
+    }
+    return similar.map { .nearDuplicate(of: distinctiveRelatives[$0].evaluated) }
   }
 }

@@ -20,8 +20,8 @@ public struct Thumbnail: Hashable, Sendable {
   private let sharpness: Float
   /// (width - height) / (width + height) of the image.
   private let wideness: Float
-  /// For each of `symmetries`, the mean of each of 4 × 4 blocks of cells, over all channels.
-  private let blocks: [SIMD16<Float>]
+  /// The mean of each of 4 × 4 blocks of cells, over all channels, under each of `symmetries`.
+  private let blocks: [SIMD8<Float>]
 
   /// The 8 symmetries of a square, the identity first. Each has, for every index of `cells`, the
   /// index from which the mirrored or rotated image takes its value.
@@ -71,6 +71,7 @@ public struct Thumbnail: Hashable, Sendable {
     }
     let columns = coverage(image.width)
     var cells: [UInt8] = []
+    cells.reserveCapacity(3 * side * side)
     for rows in coverage(image.height) {
       for columns in columns {
         var sum = SIMD3<Float>.zero
@@ -81,19 +82,11 @@ public struct Thumbnail: Hashable, Sendable {
             sum += height * width * SIMD3<Float>(pixel)
           }
         }
-        cells += (0..<3).map { UInt8(clamping: Int(sum[$0].rounded())) }
+        for channel in 0..<3 { cells.append(UInt8(clamping: Int(sum[channel].rounded()))) }
       }
     }
     self.cells = cells
-    blocks = Self.symmetries.map { sources in
-      var sums = SIMD16<Float>.zero
-      for (index, source) in sources.enumerated() {
-        let y = index / 3 / side
-        let x = index / 3 % side
-        sums[y / 4 * 4 + x / 4] += Float(cells[source])
-      }
-      return sums / Float(cells.count / 16)
-    }
+    blocks = Self.blocks(of: cells)
     checksum = fnv1a(image.pixels)
     let colors = stride(from: 0, to: cells.count, by: 3).map {
       SIMD3<Float>(SIMD3(cells[$0], cells[$0 + 1], cells[$0 + 2]))
@@ -104,6 +97,21 @@ public struct Thumbnail: Hashable, Sendable {
     contrast = (squares / Float(cells.count)).squareRoot()
     sharpness = Self.sharpness(of: image)
     wideness = Float(image.width - image.height) / Float(image.width + image.height)
+  }
+
+  private static func blocks(of cells: [UInt8]) -> [SIMD8<Float>] {
+    func block(ofIndex index: Int) -> Int { index / 3 / side / 4 * 4 + index / 3 % side / 4 }
+    var sums = SIMD16<Int32>.zero
+    for (index, cell) in cells.enumerated() { sums[block(ofIndex: index)] &+= Int32(cell) }
+    // A symmetry moves whole blocks, so one cell of each tells where it comes from.
+    return (0..<16).map { place in
+      let corner = 3 * 4 * (place / 4 * side + place % 4)
+      var moved = SIMD8<Float>.zero
+      for (lane, sources) in symmetries.enumerated() {
+        moved[lane] = Float(sums[block(ofIndex: sources[corner])])
+      }
+      return moved / Float(cells.count / 16)
+    }
   }
 
   /// Compares the green channel's differences over a short distance with those over four times that
@@ -140,14 +148,18 @@ public struct Thumbnail: Hashable, Sendable {
   private func isClose(
     to other: Thumbnail, gain: Float, offset: SIMD3<Float>, most: Float, mean: Float
   ) -> Bool {
-    let own = blocks[0] - offset.sum() / 3
-    return other.blocks.indices.contains { symmetry in
-      // Blocks differ no more than their cells do on average, which rules out nearly every pair
-      // with a few instructions.
-      let coarse = own - gain * other.blocks[symmetry]
-      var coarseSum: Float = 0
-      for block in 0..<16 { coarseSum += abs(coarse[block]) }
-      if coarseSum > 16 * mean { return false }
+    // Blocks differ no more than their cells do on average, which rules out nearly every pair
+    // with a few instructions.
+    let brightness = offset.sum() / 3
+    var coarseSums = SIMD8<Float>.zero
+    for place in 0..<16 {
+      let coarse = (blocks[place][0] - brightness) - gain * other.blocks[place]
+      coarseSums += coarse.replacing(with: -coarse, where: coarse .< 0)
+    }
+    if all(coarseSums .> 16 * mean) { return false }
+
+    return coarseSums.indices.contains { symmetry in
+      if coarseSums[symmetry] > 16 * mean { return false }
       var sum: Float = 0
       for (index, source) in Self.symmetries[symmetry].enumerated() {
         let expected = gain * Float(other.cells[source]) + offset[index % 3]
