@@ -53,8 +53,9 @@ extension ModelOutline {
 package func outlineForForecast(_ settings: RunSettings) throws -> ModelOutline {
   let outline = try ModelOutline(settings.models.student.path)
   let smallestSide = outline.tileSide ?? inputSidesWithoutTiles[0]
-  guard settings.models.student.resolution == .auto,
-    let limited = outline.imageProcessor?.limited(toSide: smallestSide)
+  let resolution = settings.models.student.resolution
+  guard let side = resolution == .auto ? smallestSide : resolution.side,
+    let limited = outline.imageProcessor?.limited(toSide: side)
   else { return outline }
   return ModelOutline(outline.config, limited)
 }
