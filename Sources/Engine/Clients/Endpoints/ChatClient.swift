@@ -429,7 +429,10 @@ public actor ChatClient {
   private func served(_ request: Throttle.Departure) {
     answers += 1
     servedAt = now
-    limit.answered(at: now, after: now - request.time, inFlight: inFlight)
+    // An endpoint whose answers are invalid must not get more requests before it is given up.
+    if streak.failures < 2 {
+      limit.answered(at: now, after: now - request.time, inFlight: inFlight)
+    }
     isDoubted = false
     outage = nil
     busy = nil
