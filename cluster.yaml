@@ -285,9 +285,6 @@ finetune:
     # lora_alpha: 32.0
     # The layers that get adapters, in every block of the language model.
     # target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj]
-  # With LoRA, the learning rate of the projector. Default: 1e-4 for a task, otherwise the
-  # learning rate.
-  # projector_learning_rate:
   # The weights that are trained. One of: projector, projector-and-language, all,
   # vision-and-projector.
   # trainable: projector-and-language
@@ -332,6 +329,9 @@ finetune:
   # gradient_checkpointing: false
   # For slow networks, bf16 rounds the gradients and halves their traffic. One of: f32, bf16.
   # gradient_dtype: f32
+  # With LoRA, the learning rate of the projector. Default: 1e-4 for a task, at most 1e-4 with
+  # replay, and otherwise the learning rate.
+  # projector_learning_rate:
   # Whether training stops when the validation loss no longer falls. Default: true without
   # engine.train.
   # early_stopping:

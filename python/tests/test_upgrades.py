@@ -183,6 +183,12 @@ class Release:
                 run = f"{fixtures.HERE}/{name}"
                 self.resume(name, "run", "--config", f"{run}/cluster.yaml", "--dir", run)
 
+    def test_an_open_ended_run_gets_no_learning_rate_for_its_projector(self):
+        self.resume("open-answering")
+        with database(self.folder / "open-answering/run.sqlite") as db:
+            (kept,) = db.execute("SELECT value FROM facts WHERE key = 'chosen_defaults'").fetchone()
+        self.assertIsNone(json.loads(kept)["others"]["finetune.projector_learning_rate"])
+
     def test_other_settings_are_still_refused(self):
         for name in ["task-answering", "vlm-task-training"]:
             with self.subTest(name):

@@ -61,9 +61,29 @@ struct DefaultsTests {
       batch: 2, learningRate: 5e-4, warmupRatio: 0.05, epochs: 1, trained: .projectorAndLanguage,
       virtualRanks: 2, seed: 1)
     finetune.adapters = LoRAConfig()
+    finetune.projectorLearningRate = 1e-4
     #expect(settings.finetune == finetune)
     #expect(
       settings.models.student.resolution == .auto && settings.models.teacher.resolution == .auto)
+  }
+
+  @Test(
+    "leave the projector at the learning rate without replay, or if that is low",
+    arguments: ["method: { replay: false }", "finetune: { learning_rate: 5e-5 }"])
+  func projector(keys: String) throws {
+    let finetune = try resolve(keys).settings.finetune
+    #expect(finetune.adapters != nil && finetune.projectorLearningRate == nil)
+  }
+
+  @Test("leave it there in a run that has started without a rate for it")
+  func keptProjector() throws {
+    var earlier = ChosenDefaults()
+    var present = try resolve().chosenDefaults
+    earlier.keepUnset("finetune.projector_learning_rate")
+    present.keepUnset("finetune.projector_learning_rate")
+    let stored = try JSONDecoder().decode(ChosenDefaults.self, from: JSONEncoder().encode(earlier))
+    #expect(try resolve(keeping: stored).settings.finetune.projectorLearningRate == nil)
+    #expect(try resolve(keeping: present).settings.finetune.projectorLearningRate == 1e-4)
   }
 
   @Test("are the paper's hyperparameters, without a request limit, under its preset")

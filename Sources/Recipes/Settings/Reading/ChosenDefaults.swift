@@ -28,6 +28,11 @@ package struct ChosenDefaults: Hashable, Codable, Sendable {
     }
   }
 
+  /// Keeps a setting unset, unless the run has a default for it.
+  package mutating func keepUnset(_ key: String) {
+    if self[key] == nil { keep(nil, for: key) }
+  }
+
   /// Adds the defaults that a later start has needed.
   package func adding(_ later: ChosenDefaults) -> ChosenDefaults {
     var all = self

@@ -406,7 +406,13 @@ extension DefaultValue<Double> {
     context.isTask || context.usesLoRA ? 0.05 : 0.03
   }
 
-  static let projectorLearningRate = derived("1e-4 for a task, otherwise the learning rate") {
-    $0.isTask ? 1e-4 : nil
+  /// At the adapters' rate, the projector forgets kinds of image that the run does not have.
+  static let projectorLearningRate = derived(
+    "1e-4 for a task, at most 1e-4 with replay, and otherwise the learning rate"
+  ) { context in
+    let rate = 1e-4
+    if context.isTask { return rate }
+    let settings = context.settings
+    return settings.method.replays && settings.finetune.learningRate > rate ? rate : nil
   }
 }

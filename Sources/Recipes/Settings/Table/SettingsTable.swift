@@ -343,6 +343,11 @@ public final class SettingsTable: Sendable {
   public let pretrain = TrainingKeys(.pretrain)
   public let lora = LoRAKeys()
   public let finetune = TrainingKeys(.finetune)
+  public let projectorLearningRate = Setting(
+    "finetune.projector_learning_rate", .number(above: 0, to: 1),
+    in: .optional(\.finetune.projectorLearningRate), for: [.fineTuning, .lora],
+    needs: [.builtInTrainer],
+    default: .projectorLearningRate, help: "With LoRA, the learning rate of the projector.")
   public let stopsEarly = Setting(
     "finetune.early_stopping", .boolean, in: .member(\.finetune.stopsEarly),
     for: [.task, .fineTuning], default: .earlyStopping,

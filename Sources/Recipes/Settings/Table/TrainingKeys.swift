@@ -129,9 +129,4 @@ public struct LoRAKeys: Sendable {
     "finetune.lora.target_modules", .layers, in: .adaptedLayers, for: [.fineTuning, .lora],
     needs: [.builtInTrainer],
     help: "The layers that get adapters, in every block of the language model.")
-  public let projectorLearningRate = Setting(
-    "finetune.projector_learning_rate", .number(above: 0, to: 1),
-    in: .optional(\.finetune.projectorLearningRate), for: [.fineTuning, .lora],
-    needs: [.builtInTrainer],
-    default: .projectorLearningRate, help: "With LoRA, the learning rate of the projector.")
 }

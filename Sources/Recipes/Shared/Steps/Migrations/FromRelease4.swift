@@ -15,6 +15,7 @@ extension Migration {
         """)
       try db.keepAllDefaults(ofRunIn: folder)
       if try db.fact("instruction_plan") ?? db.fact("bootstrap_images") != nil {
+        try db.keepProjectorLearningRate()
         try db.replan {
           try db.removeEvaluations()
           try db.removeListReadings()
@@ -34,6 +35,13 @@ extension Database {
       // The manifest has what a run has made of `auto`.
       !key.hasPrefix("models.") && given?.contains(key) != true
     }
+    try setValue("chosen_defaults", defaults)
+  }
+
+  /// An open-ended run had no default for this setting, so its manifest does not list it.
+  fileprivate func keepProjectorLearningRate() throws {
+    var defaults: ChosenDefaults = try value("chosen_defaults") ?? ChosenDefaults()
+    defaults.keepUnset("finetune.projector_learning_rate")
     try setValue("chosen_defaults", defaults)
   }
 
