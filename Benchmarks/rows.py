@@ -4,8 +4,8 @@ A side has variants, such as precisions. Each is run once, and the fastest is me
 
 Both sides do the same work:
 
-- Training is a forward and backward pass without an optimizer step. In `w8a8`, comd multiplies by
-  the frozen weights in 8 bits, so its gradient is less exact than the peer's.
+- Training is a forward and backward pass without an optimizer step. With LoRA, comd multiplies by
+  the frozen weights in integers, so its gradient is less exact than the peer's.
 - Prefill computes logits only for the last token. Decode excludes the prefill time.
 - SmolVLM-256M's vision encoder has its real weights, and includes the projector. "Cosine" compares
   its image tokens with those of the same program in f32. OpenVINO's int8 is calibrated by NNCF.
@@ -204,13 +204,13 @@ def lora_training(model, threads):
     step = ["--model", model, "--lora", "16", "--length", "128", "--batch", "4"]
     floats = ["f32", *["bf16"] * has_bf16()]
     return Row(
-        "lora-w8a8",
-        "forward and backward, LoRA, SmolVLM-256M's language model, 4 × 128 tokens, comd in w8a8",
+        "lora",
+        "forward and backward, LoRA, SmolVLM-256M's language model, 4 × 128 tokens, comd in w16a16",
         threads,
         [
-            Side(OURS, "train", ["w8a8"], step),
-            Side("transformers", "torch_vlm.py", floats, ["train", *step], 1.7),
-            Side("comd without w8a8", "train", floats, step, 1, own=True),
+            Side(OURS, "train", ["w16a16"], step),
+            Side("transformers", "torch_vlm.py", floats, ["train", *step], 3.5),
+            Side("comd in floats", "train", floats, step, 1, own=True),
         ],
         runs=3,
         needs=[model],

@@ -24,7 +24,7 @@ extension ComputeOptions {
       switch precision {
       case .f32: .f32
       case .bf16: .bf16
-      case .int8, .w8a8:
+      case .int8, .w8a8, .w16a16:
         throw ComdError.invalidInput("--precision \(precision.rawValue) is for generation only")
       }
     }

@@ -42,23 +42,29 @@ struct DefaultPrecisionTests {
     let outline = try ModelOutline(large)
     #expect(outline.defaultPrecision(allows8Bit: true, on: instructionSet) == inference)
     #expect(outline.defaultPrecision(allows8Bit: false, on: instructionSet) == training)
+    let hasIntegers = [.avx2, .avx512vnni, .avx512bf16].contains(instructionSet)
+    #expect(
+      outline.defaultPrecisionForAdapters(on: instructionSet) == (hasIntegers ? .w16a16 : training))
   }
 
   @Test("is f32 for a small model and for a quantized one")
   func exceptions() throws {
     for outline in [try ModelOutline(small), try ModelOutline(large).quantised(.q80)] {
       #expect(outline.defaultPrecision(allows8Bit: true, on: .avx512bf16) == .f32)
+      #expect(outline.defaultPrecisionForAdapters(on: .avx512bf16) == .f32)
     }
   }
 
-  private func settings(teacher: String, student: String? = nil) throws -> RunSettings {
+  private func settings(teacher: String, student: String? = nil, lora: Bool = true) throws
+    -> RunSettings
+  {
     let text = """
       run: a
       models:
         teacher: { \(teacher) }
         student: { path: \(student ?? small) }
       data: { instructions: a.json, images: . }
-      finetune: { lora: true }
+      finetune: { lora: \(lora) }
       """
     return try RunSettings.parse(text, file: folder.path("cluster.yaml"))
       .withModels(of: folder.path("run"), terminal)
@@ -71,12 +77,14 @@ struct DefaultPrecisionTests {
   }
 
   @Test(
-    "trains a student's language model in floats, and lets it answer like any other model",
+    "trains a student's language model in 16 bits or more, and lets it answer like any other model",
     .enabled(if: (try? Compute())?.canReadQuantized == true, "OpenBLAS computes only in f32"))
   func student() throws {
     let settings = try settings(teacher: "path: large", student: "large")
     #expect(settings.finetune.adapters != nil)
-    #expect([.f32, .bf16].contains(settings.models.student.precision))
+    #expect(settings.models.student.precision == defaultPrecisionForAdapters(ofModel: large))
+    let whole = try self.settings(teacher: "path: large", student: "large", lora: false)
+    #expect([.f32, .bf16].contains(whole.models.student.precision))
     #expect(settings.answeringPrecision == settings.models.teacher.precision)
   }
 

@@ -7,10 +7,12 @@ import Testing
 @testable import Comd
 @testable import ComdSharedSteps
 
-@Suite("A run that fine-tunes LoRA adapters in w8a8", .timeLimit(.minutes(20)))
+@Suite("A run that fine-tunes LoRA adapters in integers", .timeLimit(.minutes(20)))
 struct QuantizedTrainingRunTests {
-  @Test("gives the same student and loss curve with one worker and with three, but others in f32")
-  func workers() async throws {
+  @Test(
+    "gives the same student and loss curve with one worker and with three, but others in f32",
+    arguments: ["w8a8", "w16a16"])
+  func workers(integers: String) async throws {
     let trial = try await TaskTrial(images: 120)
     let server = try ScriptedServer { _, _ in .json(completion("yes")) }
     defer { server.close() }
@@ -33,8 +35,8 @@ struct QuantizedTrainingRunTests {
         "--set", "models.student.precision=\(precision)")
       return try trial.report(name)
     }
-    let one = try await run("w8a8", workers: 1)
-    let three = try await run("w8a8", workers: 3)
+    let one = try await run(integers, workers: 1)
+    let three = try await run(integers, workers: 3)
     let exact = try await run("f32", workers: 1)
 
     let weights = try #require(one.student?.weightsSha256)

@@ -13,5 +13,6 @@ struct Bench: AsyncParsableCommand {
       BenchTrain.self, BenchPrefill.self, BenchDecode.self, BenchVision.self, BenchEncoder.self,
       BenchAnswer.self, BenchImage.self,
       BenchJudge.self, BenchAllReduce.self, BenchDispatch.self, BenchDecisions.self,
+      SleepingWorker.self,
     ])
 }

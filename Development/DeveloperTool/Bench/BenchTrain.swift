@@ -44,15 +44,15 @@ struct BenchTrain: ParsableCommand {
 
   func run() throws {
     let computing = options.computing
-    let isW8A8 = computing.precision == .w8a8 && lora != nil
-    let matmulFormat = try isW8A8 ? .f32 : computing.matmulFormat
+    let hasIntegers = computing.precision.needsFrozenLanguageModel && lora != nil
+    let matmulFormat = try hasIntegers ? .f32 : computing.matmulFormat
     let compute = try Compute(threads: computing.threads, isPinned: computing.pinsThreads)
     let adapters = lora.map { LoRAConfig(rank: $0, alpha: Double($0)) }
     let model = try
       (model.map {
         try Model.load(
           ModelSource.path(of: $0, terminal), adapters: adapters, seed: 1,
-          w8a8Decoder: isW8A8 ? compute : nil)
+          frozenDecoder: hasIntegers ? (computing.precision, compute) : nil)
       }
       ?? Model.random(.decoder(shape.config), RandomInitialisation(seed: 1)))
       .with(matmul: matmulFormat)

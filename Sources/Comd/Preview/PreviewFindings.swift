@@ -124,6 +124,13 @@ package struct PreviewFindings: Encodable, Sendable {
     } else if settings.device.usesTorch {
       summary.append("The PyTorch engine's time is unknown until its first training steps.")
     }
+    let limits = (plan.forecast ?? []).filter { $0.workersMax != nil }
+    if !limits.isEmpty {
+      let phases = limits.map { "\($0.workersMax ?? 0) workers in \($0.phase.title)" }
+      summary.append(
+        "The run can use up to \(phases.joined(separator: ", ")), and any number in its other "
+          + "phases.")
+    }
   }
 
   private func requestsSentence(_ lead: String, isMeasured: Bool) -> String {

@@ -69,7 +69,8 @@ extension RunSettings {
       }
       try model.findChatTemplate()
       guard model.usesDefaultPrecision else { return }
-      let answering = try model.choosePrecision(for: role, in: store, reporter)
+      let answering = try model.choosePrecision(
+        for: role, isFrozen: configured.freezesLanguageModel, in: store, reporter)
       if role == .student { studentPrecision = answering }
     }
 
@@ -228,18 +229,27 @@ extension RunStore {
 extension ModelSettings {
   /// Replaces `precision: auto` by the fastest precision that costs no accuracy in this role.
   ///
+  /// - Parameter isFrozen: whether the run leaves the weights of the student's language model.
   /// - Returns: the precision in which the model answers. A student is validated in it, and its
   ///   frozen vision encoder also runs in it during training.
   fileprivate mutating func choosePrecision(
-    for role: ModelRole, in store: RunStore?, _ reporter: Reporter
+    for role: ModelRole, isFrozen: Bool, in store: RunStore?, _ reporter: Reporter
   ) throws -> Precision {
-    func pinned(_ use: String, allows8Bit: Bool) throws -> Precision {
-      let fastest = defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-      return try store?.pinnedPrecision(named: use, unlessStarted: fastest) ?? fastest
+    func pinned(_ use: String, _ fastest: Precision) throws -> Precision {
+      try store?.pinnedPrecision(named: use, unlessStarted: fastest) ?? fastest
     }
-    // Training through a language model in 8 bits can cost accuracy: see docs/training.md.
-    let own = try pinned(role.rawValue, allows8Bit: role != .student)
-    let answering = role == .student ? try pinned("answering", allows8Bit: true) : own
+    let answering = try pinned(
+      role == .student ? "answering" : role.rawValue,
+      defaultPrecision(ofModel: path, allows8Bit: true))
+    var own = answering
+    if role == .student {
+      // A forward pass in 8 bits can cost accuracy in training: see docs/training.md.
+      own = try pinned(
+        role.rawValue,
+        isFrozen
+          ? defaultPrecisionForAdapters(ofModel: path)
+          : defaultPrecision(ofModel: path, allows8Bit: false))
+    }
     precision = own
     usesDefaultPrecision = false
     if answering != own {

@@ -51,7 +51,9 @@ extension Run {
     let bytes = (memory.training[1] ?? 0) + memory.student.least + (memory.teacher?.least ?? 0)
     if bytes < 1 << 30 { return 2 }
     let fitting = (availableMemoryBytes() ?? 0) / 2 / bytes
-    return max(1, min(availableProcessors() / 8, fitting, settings.finetune.virtualRanks))
+    // About every other request gives a sample.
+    let training = settings.fineTuning(samples: (settings.method.maxTeacherRequests ?? 0) / 2)
+    return max(1, min(availableProcessors() / 8, fitting, training.workersMax))
   }
 
   /// Refuses to start a run that would pay for answers, and then fail for lack of disk space.

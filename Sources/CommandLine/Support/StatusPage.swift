@@ -43,7 +43,8 @@ func statusPage(_ status: StatusReport, rows: Int? = nil, hasEvents: Bool = true
         + (server.cost.map { "; cost \(String(format: "%.2f", $0))" } ?? ""))
   }
   if let training = status.training {
-    lines.append("training    \(phaseTitle(training.name)): \(training.doing)")
+    let limit = training.workersMax.map { " (on up to \($0) \($0 == 1 ? "worker" : "workers"))" }
+    lines.append("training    \(phaseTitle(training.name))\(limit ?? ""): \(training.doing)")
   }
   let happened = !hasEvents ? [] : status.recent.map { "\(timeOfDay($0.at))  \($0.what)" }
   // Reserve a line below the page for the cursor.

@@ -16,11 +16,19 @@ public enum Precision: String, Hashable, Codable, Sendable, CaseIterable {
   /// rest are as with `int8`.
   ///
   /// In training, it applies to a frozen vision tower and to the layers of a frozen language model,
-  /// forward and backward. The rest is in f32.
+  /// forward and backward. The rest is as with `w16a16`.
   case w8a8
+  /// Weights and activations are 16-bit integers, with scales as in `w8a8`. The rest is in f32.
+  ///
+  /// In training, it applies to the forward pass of a frozen language model, whose layers' backward
+  /// pass is in `w8a8`.
+  case w16a16
 
-  /// Whether a model can be trained in this precision. `w8a8` needs a frozen language model.
+  /// Whether a model can be trained in this precision.
   public var isTrainable: Bool { self != .int8 }
+
+  /// Whether a language model can be trained in this precision only if its own weights are frozen.
+  public var needsFrozenLanguageModel: Bool { self == .w8a8 || self == .w16a16 }
 }
 
 /// The floating-point format of matmul operands, the KV cache, and gradients sent between workers.

@@ -40,8 +40,16 @@ extension ClusterLoop: Cluster {
   }
 
   package func submit(_ requests: [LabeledRequest], outlook: JobOutlook) throws -> Int {
+    prefetchQueue.remove(requests)
     try handleForRecipe(.submitted(requests, outlook))
     return machine.window
+  }
+
+  package func prefetch(_ requests: [LabeledRequest]) { prefetchQueue.add(requests) }
+
+  /// Requests for an endpoint that has room for `count` more; none while its own jobs wait.
+  func takePrefetches(_ count: Int, for model: Digest) -> [LabeledRequest] {
+    machine.leavesIdle(model) ? prefetchQueue.take(count, for: model) : []
   }
 
   package func endedJobs() async throws -> [EndedJob] {

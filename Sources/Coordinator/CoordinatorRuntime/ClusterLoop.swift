@@ -26,6 +26,7 @@ package actor ClusterLoop {
   private var start = ContinuousClock.now
   private let sweeper = DispatchQueue(label: "sweeper")
   var inbox = RecipeInbox()
+  var prefetchQueue = PrefetchQueue()
   let inboxChanged = Signal()
   let recipeProgress = RecipeProgress()
   private var tensorBoard: TensorBoardLog

@@ -17,6 +17,12 @@ actor EndpointWorker {
   private let heartbeatEvery: Duration
 
   private var questions: [JobID: Task<Void, Never>] = [:]
+  /// Requests from `Cluster.prefetch` that are under way, by address.
+  private var prefetches: [Digest: Task<Void, Never>] = [:]
+  /// The ledger stores no failures, so these wait here for their jobs, and are not paid for twice.
+  private var failedPrefetches: [Digest: Reply] = [:]
+  /// The number of prefetched replies, and of those that have failed or were truncated.
+  private var prefetched = (replies: 0, unusable: 0)
   /// Results not yet reported to the loop.
   private var ended: [JobReport] = []
   /// Jobs that a limit does not allow, and that are not yet reported to the loop.
@@ -58,7 +64,7 @@ actor EndpointWorker {
       end = .failure(error)
     }
     // The answers to requests in flight still go into the ledger.
-    let open = Array(questions.values)
+    let open = Array(questions.values) + prefetches.values
     for question in open { question.cancel() }
     for question in open { await question.value }
     try end.get()
@@ -93,7 +99,10 @@ actor EndpointWorker {
     guard let request = assignment.request.generation, let backend = service.backends[role]
     else { return }
     do {
-      let reply = try await backend.answer(request, images: request.prompt.images(from: image))
+      let reply =
+        if let failed = failedPrefetches.removeValue(forKey: assignment.address) { failed } else {
+          try await backend.answer(request, images: request.prompt.images(from: image))
+        }
       guard questions.removeValue(forKey: assignment.job) != nil else { return }
       ended.append(JobReport(assignment, reply.outcome))
     } catch Budget.End.limit(let limit) {
@@ -107,6 +116,33 @@ actor EndpointWorker {
       return
     } catch {
       failure = failure ?? error
+    }
+    endings.raise()
+  }
+
+  /// Fills the endpoint's free slots with requests that the recipe is going to submit. If many of
+  /// their replies are unusable, the rest is left to their phases, which tell the user.
+  private func startPrefetches() async {
+    guard service.client != nil, prefetched.unusable < 10 + prefetched.replies / 10 else { return }
+    let free = await service.capacity - questions.count - prefetches.count
+    guard free > 0 else { return }
+    for request in await loop.takePrefetches(free, for: service.model) {
+      prefetches[request.address] = Task { await self.prefetch(request) }
+    }
+  }
+
+  /// An error is not handled here, because the request's job will meet it again.
+  private func prefetch(_ labeled: LabeledRequest) async {
+    let request = labeled.request
+    let reply = try? await service.backends[labeled.label.array.role]?.answer(
+      request, images: request.prompt.images(from: image))
+    prefetches[labeled.address] = nil
+    prefetched.replies += 1
+    if case .success(let result) = reply?.outcome {
+      if result.stop.isTruncated { prefetched.unusable += 1 }
+    } else {
+      prefetched.unusable += 1
+      failedPrefetches[labeled.address] = reply
     }
     endings.raise()
   }
@@ -128,9 +164,9 @@ actor EndpointWorker {
       }
       let taken = ended
       ended = []
-      if taken.isEmpty { continue }
       for report in taken { unacknowledged[report.jobAttempt] = report }
-      try await loop.handle(.received(.reports(taken), from: id))
+      if !taken.isEmpty { try await loop.handle(.received(.reports(taken), from: id)) }
+      await startPrefetches()
     }
   }
 
@@ -148,6 +184,7 @@ actor EndpointWorker {
               training: nil, trainingStatus: nil)), from: id))
       let reports = unacknowledged.sorted { $0.key < $1.key }.map(\.value)
       if !reports.isEmpty { try await loop.handle(.received(.reports(reports), from: id)) }
+      endings.raise()
       let now = await service.client?.trouble
       if now != trouble { await loop.setTrouble(now, of: id.name) }
       trouble = now

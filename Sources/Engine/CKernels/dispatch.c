@@ -108,7 +108,7 @@ void ck_matmul(ck_pool *pool, const ck_matmul_args *asked) {
   const ck_matmul_args *args = &whole;
   whole.panel_columns = panel_columns(kernels, whole.n);
   if (whole.m == 0 || whole.n == 0) return;
-  if (whole.w8a8) {
+  if (whole.integers) {
     ck_w8a8_matmul(pool, args);
     return;
   }

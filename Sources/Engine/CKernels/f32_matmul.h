@@ -288,7 +288,13 @@ static void pack_panels(const ck_matmul_args *args, void *panels, size_t begin, 
   }
 }
 
+#include "f32_thin.h"
+
 static void matmul(ck_workspace *space, const ck_matmul_args *args) {
+  if (is_thin(args)) {
+    thin_matmul(space, args);
+    return;
+  }
   if (args->k == 0 && args->bias) {
     copy_bias(args, args->c, 0, args->m, args->n);
   } else if (args->k == 0 && !args->accumulate) {

@@ -37,8 +37,8 @@ INLINE int8_rows int8_rows_at(float *memory, size_t rows, size_t k, size_t block
 
 typedef int8_t c16 __attribute__((ext_vector_type(16), aligned(1)));
 
-/// Rounds sixteen terms to integers from −127 to 127, ties to even.
-INLINE i16 round16_int8(v16 x, float inverse) {
+/// Rounds sixteen scaled terms to integers, ties to even. They must be below 2^22 in magnitude.
+INLINE i16 rounded_codes(v16 x, float inverse) {
   const float round = 0x1.8p23f;  // adding it leaves the integer in the low bits
   const v16 shifted = x * inverse + round;
   return __builtin_bit_cast(i16, shifted) - __builtin_bit_cast(int32_t, round);
@@ -68,7 +68,7 @@ static void int8_row(
       for (size_t j = i; j < i + block; j += LANES) {
         v16 value = load16(x + start + j, LANES);
         if (!usable) value = 0;
-        const i16 rounded = round16_int8(value == value ? value : all16(0), inverse);
+        const i16 rounded = rounded_codes(value == value ? value : all16(0), inverse);
         sum += rounded;
         const c16 bytes = __builtin_convertvector(rounded, c16);
         int32_t quads[4];

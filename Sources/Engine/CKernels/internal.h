@@ -43,8 +43,15 @@ static inline size_t ck_w8a8_terms(size_t k) {
   return (k + CK_W8A8_BLOCK - 1) / CK_W8A8_BLOCK * CK_W8A8_BLOCK;
 }
 
+/// Bytes of the codes of `k` terms, in whole blocks.
+static inline size_t ck_code_bytes(size_t k, ck_integers integers) {
+  return ck_w8a8_terms(integers == CK_W16A16 ? 2 * k : k);
+}
+
 /// Bytes of a quantized row of A, with its header.
-static inline size_t ck_w8a8_row_bytes(size_t k) { return CK_W8A8_BLOCK + ck_w8a8_terms(k); }
+static inline size_t ck_w8a8_row_bytes(const ck_matmul_args *args) {
+  return CK_W8A8_BLOCK + ck_code_bytes(args->k, args->integers);
+}
 
 /// An activation that is multiplied apart from its row: see w8a8_matmul.h.
 typedef struct {
@@ -77,8 +84,9 @@ typedef struct {
   /// W8A8 matmul (see w8a8_matmul.h): quantizes rows of A, quantizes a row of W, multiplies them.
   void (*w8a8_rows)(
       ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end);
-  void (*w8a8_column)(void *panels, size_t k, size_t column, float *values, bool narrow);
-  void (*w8a8_matmul)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
+  void (*w8a8_column)(void *panels, size_t k, size_t column, float *values, ck_integers integers);
+  void (*w8a8_matmul)(
+      ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   size_t w8a8_strip;  // rows of a strip
   bool w8a8_spills;   // whether a row needs room to spill half of its terms
   /// bf16 matmul (see bf16_matmul.h): packs strips of A, packs panels of B, multiplies them.

@@ -28,6 +28,7 @@
 #include "int8_dot.h"
 #include "int8_matmul.h"
 
+#include "w16a16.h"
 #include "w8a8_matmul.h"
 
 #include "attention.h"

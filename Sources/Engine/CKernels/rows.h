@@ -24,11 +24,7 @@ INLINE float row_spread(const float *x, size_t columns, float mean) {
   EACH_PIECE(columns) {
     v16 d = load16(x + i, n) - mean;
     // Lanes beyond the row would add mean².
-    if (n < LANES) {
-      v16 kept = 0;
-      memcpy(&kept, &d, n * sizeof(float));
-      d = kept;
-    }
+    if (n < LANES) d = first16(d, n);
     sum = fma16(d, d, sum);
   }
   return sum16(sum);
@@ -78,12 +74,7 @@ INLINE double row_exp(float *y, const float *x, size_t columns, float factor, fl
     EACH_PIECE(length - done) {
       v16 e = exp16(fma16(load16(x + start + done + i, n), all16(factor), all16(-top)));
       if (y) store16(y + start + done + i, n, e);
-      if (n < LANES) {
-        v16 kept = 0;
-        memcpy(&kept, &e, n * sizeof(float));
-        e = kept;
-      }
-      sum += e;
+      sum += first16(e, n);
     }
     total += sum16(sum);
   }

@@ -56,7 +56,7 @@ static inline size_t bf16_columns(size_t n) {
 /// bf16 matmul; op(B) may be unpacked, packed or quantised.
 void ck_bf16_matmul(ck_pool *pool, const ck_matmul_args *args);
 
-/// W8A8 matmul; `args->panels` are those of `ck_w8a8_place`.
+/// W8A8 or W16A16 matmul; `args->panels` are those of `ck_w8a8_place`.
 void ck_w8a8_matmul(ck_pool *pool, const ck_matmul_args *args);
 
 #endif

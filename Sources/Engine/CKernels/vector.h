@@ -22,16 +22,30 @@ INLINE v16 all16(float x) { return (v16)(x); }
 /// n ≤ 16 floats; the lanes beyond are 0.
 INLINE v16 load16(const float *x, size_t n) {
   if (n == LANES) return *(const v16_unaligned *)x;
+#if WIDTH == 16
+  return _mm512_maskz_loadu_ps((__mmask16)((1u << n) - 1), x);
+#else
   v16 value = 0;
   memcpy(&value, x, n * sizeof(float));
   return value;
+#endif
+}
+
+/// The first n lanes; the others become 0.
+INLINE v16 first16(v16 x, size_t n) {
+  const i16 lane = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+  return lane < (int32_t)n ? x : all16(0);
 }
 
 INLINE void store16(float *x, size_t n, v16 value) {
   if (n == LANES)
     *(v16_unaligned *)x = value;
   else
+#if WIDTH == 16
+    _mm512_mask_storeu_ps(x, (__mmask16)((1u << n) - 1), value);
+#else
     memcpy(x, &value, n * sizeof(float));
+#endif
 }
 
 typedef uint32_t u16 __attribute__((ext_vector_type(16)));

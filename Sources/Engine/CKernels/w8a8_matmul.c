@@ -1,4 +1,4 @@
-// Splits a W8A8 matmul into tasks: all threads quantize A, then multiply.
+// Splits a W8A8 or W16A16 matmul into tasks: all threads quantize A, then multiply.
 #include "tasks.h"
 
 enum {
@@ -24,19 +24,19 @@ static void quantize_task(void *context, size_t index, ck_workspace *space) {
 }
 
 static void multiply_task(void *context, size_t index, ck_workspace *space) {
-  (void)space;
   const w8a8_tasks *tasks = context;
   const ck_matmul_args *args = tasks->args;
   const size_t row = index % tasks->rows.tasks * tasks->rows.part;
   const size_t column = index / tasks->rows.tasks * tasks->columns.part;
   const ck_matmul_args part =
       piece(args, 0, args->m, column, smaller(tasks->columns.part, args->n - column));
-  tasks->kernels->w8a8_matmul(&part, tasks->strips, row, smaller(row + tasks->rows.part, args->m));
+  tasks->kernels->w8a8_matmul(
+      space, &part, tasks->strips, row, smaller(row + tasks->rows.part, args->m));
 }
 
 void ck_w8a8_matmul(ck_pool *pool, const ck_matmul_args *args) {
   const ck_kernels *kernels = ck_pool_kernels(pool);
-  const size_t strip = kernels->w8a8_strip, row_bytes = ck_w8a8_row_bytes(args->k);
+  const size_t strip = kernels->w8a8_strip, row_bytes = ck_w8a8_row_bytes(args);
   const size_t wanted = run_single_threaded(pool, args) ? 1 : 8 * (size_t)ck_pool_threads(pool);
   const size_t rows_most = larger(TASK_BYTES / row_bytes, TASK_ROWS);
   w8a8_tasks tasks = {.kernels = kernels, .args = args};
@@ -52,12 +52,12 @@ void ck_w8a8_matmul(ck_pool *pool, const ck_matmul_args *args) {
   ck_pool_unlock(pool);
 }
 
-size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k) {
+size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k, ck_integers integers) {
   const size_t panel = ck_pool_kernels(pool)->panel;
-  return (n + panel - 1) / panel * panel * (8 + ck_w8a8_terms(k));
+  return (n + panel - 1) / panel * panel * (8 + ck_code_bytes(k, integers));
 }
 
 void ck_w8a8_place(
-    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, bool narrow) {
-  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, narrow);
+    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, ck_integers integers) {
+  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, integers);
 }

@@ -13,6 +13,8 @@
 // AVX-512 without VNNI has no instruction that moves a sign, so there the weights are stored
 // unsigned. A pair of products then fits 16 bits unless its activations add up to more than 128 in
 // magnitude. Of such a pair, which is rare, one is *spilled*: set to 0, and multiplied on its own.
+//
+// W16A16 has the same strips, panels and tiles. A 32-bit word then holds two terms, and not four.
 
 enum {
   W8A8_BLOCK = CK_W8A8_BLOCK,
@@ -102,7 +104,7 @@ INLINE w8a8_row quantize_rotated(
   for (size_t start = 0; start < k; start += W8A8_BLOCK, to += step)
     for (int i = 0; i < 4; i++) {
       const i16 codes =
-          usable ? round16_int8(load16(scratch + start + i * LANES, LANES), inverse) : (i16)(0);
+          usable ? rounded_codes(load16(scratch + start + i * LANES, LANES), inverse) : (i16)(0);
       sum += codes;
       ((c16 *)to)[i] = __builtin_convertvector(codes ^ flip, c16);
     }
@@ -133,7 +135,7 @@ INLINE float narrow_bound(const float *w, size_t terms) {
 /// Whether activations are stored plus 128, for narrow weights.
 INLINE bool is_unsigned(const ck_matmul_args *args) {
 #if defined(DOT_AVX2)
-  return args->narrow;
+  return args->integers == CK_W8A8_NARROW;
 #else
   return (void)args, false;
 #endif
@@ -143,8 +145,8 @@ INLINE bool is_unsigned(const ck_matmul_args *args) {
 // rows. A panel has the scales of its columns, the sums of their codes times −128, and then each
 // quad of terms for all its columns.
 
-INLINE int8_t *w8a8_strip_row(void *strips, size_t k, size_t row) {
-  return (int8_t *)strips + row / W8A8_ROWS * W8A8_ROWS * ck_w8a8_row_bytes(k) +
+INLINE int8_t *w8a8_strip_row(void *strips, const ck_matmul_args *args, size_t row) {
+  return (int8_t *)strips + row / W8A8_ROWS * W8A8_ROWS * ck_w8a8_row_bytes(args) +
          row % W8A8_ROWS * W8A8_BLOCK;
 }
 
@@ -152,7 +154,7 @@ INLINE int8_t *w8a8_strip_row(void *strips, size_t k, size_t row) {
 /// word of a row's header counts them.
 INLINE ck_w8a8_spill *w8a8_spills(const ck_matmul_args *args, void *strips, size_t row) {
   const size_t rows = (args->m + W8A8_ROWS - 1) / W8A8_ROWS * W8A8_ROWS;
-  return (ck_w8a8_spill *)w8a8_strip_row(strips, args->k, rows) +
+  return (ck_w8a8_spill *)w8a8_strip_row(strips, args, rows) +
          row / W8A8_ROWS * W8A8_ROWS * (ck_w8a8_terms(args->k) / 2) + row % W8A8_ROWS;
 }
 
@@ -180,13 +182,31 @@ static void w8a8_rows(
   float *scratch = ck_buffer_reserve(&space->packed_a, ck_w8a8_terms(args->k));
   enum { STEP = W8A8_ROWS * W8A8_BLOCK };
   for (size_t row = begin; row < end; row++) {
-    int8_t *header = w8a8_strip_row(strips, args->k, row);
+    int8_t *header = w8a8_strip_row(strips, args, row);
+    if (args->integers == CK_W16A16) {
+      const float scale = quantize_row16(header + STEP, STEP, args->a + row * args->lda, args->k);
+      *(w8a8_row *)header = (w8a8_row){scale, 0};
+      continue;
+    }
     const float most = rotate_row(scratch, args->a + row * args->lda, args->k);
     *(w8a8_row *)header = quantize_rotated(
         header + STEP, STEP, scratch, args->k, most, is_unsigned(args) ? 128 : 0, weight_excess());
 #if defined(DOT_AVX512)
     ((int32_t *)header)[2] = spill_row(w8a8_spills(args, strips, row), header + STEP, args->k);
 #endif
+  }
+}
+
+/// Where the column of an output begins in the panels, if its codes have `bytes` bytes.
+INLINE uint32_t *panel_column(void *panels, size_t bytes, size_t column) {
+  return (uint32_t *)panels + column / PANEL * PANEL * (2 + bytes / 4) + column % PANEL;
+}
+
+INLINE void place_words(uint32_t *column, const float *codes, size_t bytes, int32_t excess) {
+  for (size_t word = 0; word < bytes / 4; word++) {
+    uint32_t value;
+    memcpy(&value, codes + word, sizeof value);
+    column[(2 + word) * PANEL] = value ^ (uint32_t)excess * 0x01010101;
   }
 }
 
@@ -197,7 +217,7 @@ static void quantize_column(
     void *panels, size_t k, size_t column, float *w, const float *from, bool narrow,
     int32_t excess) {
   const size_t terms = ck_w8a8_terms(k);
-  uint32_t *to = (uint32_t *)panels + column / PANEL * PANEL * (2 + terms / 4) + column % PANEL;
+  uint32_t *to = panel_column(panels, terms, column);
   float most = rotate_row(w, from, k);
   // Rounding adds up to 2 to a sum of 126, and 128 · 255 fits.
   if (narrow && most <= 0x1p120f) most = narrow_bound(w, terms) * (127.0f / 126);
@@ -208,15 +228,37 @@ static void quantize_column(
   int32_t sum = 0;
   for (size_t term = 0; term < terms; term++) sum += ((const int8_t *)w)[term];
   to[PANEL] = (uint32_t)(-128 * sum);
-  for (size_t quad = 0; quad < terms / 4; quad++) {
-    uint32_t codes;
-    memcpy(&codes, w + quad, sizeof codes);
-    to[(2 + quad) * PANEL] = codes ^ (uint32_t)excess * 0x01010101;
-  }
+  place_words(to, w, terms, excess);
 }
 
-static void w8a8_column(void *panels, size_t k, size_t column, float *values, bool narrow) {
-  quantize_column(panels, k, column, values, values, narrow, weight_excess());
+static void w8a8_column(
+    void *panels, size_t k, size_t column, float *values, ck_integers integers) {
+  if (integers != CK_W16A16) {
+    quantize_column(panels, k, column, values, values, integers == CK_W8A8_NARROW, weight_excess());
+    return;
+  }
+  const size_t bytes = ck_code_bytes(k, integers);
+  uint32_t *to = panel_column(panels, bytes, column);
+  // Each code overwrites a float that has been read.
+  to[0] = __builtin_bit_cast(uint32_t, quantize_row16((int8_t *)values, W8A8_BLOCK, values, k));
+  place_words(to, values, bytes, 0);
+}
+
+/// As `w8a8_block`, for 16-bit codes.
+INLINE void w16a16_block(const int rows, vi sum[W8A8_ROWS][2], const int32_t *a, const vi *b) {
+#pragma clang loop unroll_count(2)
+  for (int pair = 0; pair < W8A8_QUADS; pair++) {
+    const vi columns[2] = {b[2 * pair], b[2 * pair + 1]};
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++) {
+      const vi terms = int8_terms(a + r * W8A8_QUADS + pair);
+#pragma clang loop unroll(full)
+      for (int v = 0; v < 2; v++) {
+        sum[r][v] = dot2(sum[r][v], columns[v], terms);
+        KEEP_IN_ORDER(sum[r][v]);
+      }
+    }
+  }
 }
 
 #if defined(DOT_AVX2)
@@ -285,7 +327,8 @@ INLINE void w8a8_block(
 
 /// One strip times one panel.
 typedef struct {
-  size_t k;
+  /// Of a row's codes.
+  size_t bytes;
   const int32_t *strip;
   const vi *panel;
   float *c;
@@ -297,10 +340,13 @@ typedef struct {
   const uint8_t *next;
   size_t lines;
   const ck_w8a8_spill *spills;
-  bool is_unsigned;
+  bool is_unsigned, is_wide;
+  /// The update: `left`, stored as (rank, W8A8_ROWS), times `right` (rank, PANEL).
+  size_t rank;
+  const float *left, *right;
 } w8a8_step;
 
-INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
+INLINE void w8a8_tile(const int rows, const bool is_unsigned, const bool is_wide, w8a8_step s) {
   vi sum[W8A8_ROWS][2];
 #pragma clang loop unroll(full)
   for (int r = 0; r < rows; r++)
@@ -308,19 +354,21 @@ INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
       sum[r][v] = is_unsigned ? s.panel[2 + v] : (vi)(s.strip[r * W8A8_QUADS + 1]);
   const int32_t *a = s.strip;
   const vi *b = s.panel + 4;
-  for (size_t term = 0; term < s.k; term += W8A8_BLOCK, b += 2 * W8A8_QUADS) {
+  for (size_t byte = 0; byte < s.bytes; byte += W8A8_BLOCK, b += 2 * W8A8_QUADS) {
     for (size_t i = 0; i < s.lines; i++, s.next += 64) __builtin_prefetch(s.next, 0, 2);
     a += W8A8_ROWS * W8A8_QUADS;
 #if defined(DOT_AVX2)
     if (is_unsigned) narrow_block(rows, sum, a, b);
 #endif
-    if (!is_unsigned) w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, W8A8_SPILLS ? 7 : 8);
+    if (is_wide) w16a16_block(rows, sum, a, b);
+    else if (!is_unsigned) w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, W8A8_SPILLS ? 7 : 8);
   }
+  vf result[W8A8_ROWS][2];
 #pragma clang loop unroll(full)
   for (int r = 0; r < rows; r++) {
 #if defined(DOT_AVX512)
 #pragma clang loop unroll(disable)
-    for (int32_t i = 0; i < s.strip[r * W8A8_QUADS + 2]; i++) {
+    for (int32_t i = 0; !is_wide && i < s.strip[r * W8A8_QUADS + 2]; i++) {
       const ck_w8a8_spill *spill = s.spills + i * W8A8_ROWS + r;
       const vi terms = int8_terms(&spill->codes), *weights = s.panel + 4 + 2 * (size_t)spill->quad;
       for (int v = 0; v < 2; v++)
@@ -330,16 +378,26 @@ INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
     const float scale = __builtin_bit_cast(float, s.strip[r * W8A8_QUADS]);
 #pragma clang loop unroll(full)
     for (int v = 0; v < 2; v++)
-      *(vf_unaligned *)(s.c + r * s.ldc + v * WIDTH) = __builtin_elementwise_fma(
+      result[r][v] = __builtin_elementwise_fma(
           AS_FLOATS(sum[r][v]) * scale, (vf)s.panel[v],
           (vf)(*(const vf_unaligned *)(s.from + r * s.step + v * WIDTH)));
   }
+  for (size_t p = 0; p < s.rank; p++)
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++)
+      for (int v = 0; v < 2; v++)
+        result[r][v] = __builtin_elementwise_fma(
+            (vf)(s.left[p * W8A8_ROWS + r]), ((const vf *)s.right)[2 * p + v], result[r][v]);
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++)
+    for (int v = 0; v < 2; v++) *(vf_unaligned *)(s.c + r * s.ldc + v * WIDTH) = result[r][v];
 }
 
-#define W8A8_TILE(rows)                                          \
-  static void w8a8_tile_##rows(const w8a8_step *s) {             \
-    if (WIDTH == 8 && s->is_unsigned) w8a8_tile(rows, true, *s); \
-    else w8a8_tile(rows, false, *s);                             \
+#define W8A8_TILE(rows)                                                      \
+  static void w8a8_tile_##rows(const w8a8_step *s) {                         \
+    if (s->is_wide) w8a8_tile(rows, false, true, *s);                        \
+    else if (WIDTH == 8 && s->is_unsigned) w8a8_tile(rows, true, false, *s); \
+    else w8a8_tile(rows, false, false, *s);                                  \
   }
 W8A8_TILE(1) W8A8_TILE(2) W8A8_TILE(3) W8A8_TILE(4)
 #if WIDTH == 16 || defined(DOT_SDOT)
@@ -377,22 +435,35 @@ INLINE void w8a8_strip(const w8a8_step *s, size_t rows, size_t width) {
 }
 
 /// Multiplies the rows [begin, end), which begin a strip, with all columns, panel by panel.
-static void w8a8_matmul_job(const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
+static void w8a8_matmul_job(
+    ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
   static const float zeros[PANEL];
-  const size_t bytes = PANEL * (8 + ck_w8a8_terms(args->k));
   const size_t count = (end - begin + W8A8_ROWS - 1) / W8A8_ROWS;
-  w8a8_step s = {.k = args->k, .ldc = args->ldc, .lines = (PANEL + count - 1) / count};
-  s.is_unsigned = is_unsigned(args);
+  const ck_matmul_args *update = args->update;
+  w8a8_step s = {
+      .bytes = ck_code_bytes(args->k, args->integers), .ldc = args->ldc,
+      .lines = (PANEL + count - 1) / count, .is_unsigned = is_unsigned(args),
+      .is_wide = args->integers == CK_W16A16, .rank = update ? update->k : 0};
+  const size_t bytes = PANEL * (8 + s.bytes);
+  float *right = ck_buffer_reserve(&space->packed_b, s.rank * (PANEL + count * W8A8_ROWS));
+  float *left = right + s.rank * PANEL;
+  for (size_t row = begin; update && row < end; row += W8A8_ROWS)
+    transpose(
+        left + (row - begin) * s.rank, W8A8_ROWS, update->a + row * update->lda, update->lda,
+        end - row < W8A8_ROWS ? end - row : W8A8_ROWS, s.rank);
+  s.right = right;
   for (size_t column = 0; column < args->n; column += PANEL) {
     const size_t width = args->n - column < PANEL ? args->n - column : PANEL;
     const uint8_t *panel =
         (const uint8_t *)args->panels + (args->first_column + column) / PANEL * bytes;
     s.panel = (const vi *)panel;
+    if (update) pack_b(right, update, args->first_column + column, width, 0, s.rank);
     // The strips share the prefetching of the next panel. A single one prefetches its own.
     s.next = panel + (count > 1 ? bytes : 4096);
     for (size_t row = begin; row < end; row += W8A8_ROWS) {
       const size_t rows = end - row < W8A8_ROWS ? end - row : W8A8_ROWS;
-      s.strip = (const int32_t *)w8a8_strip_row(strips, args->k, row);
+      s.strip = (const int32_t *)w8a8_strip_row(strips, args, row);
+      s.left = left + (row - begin) * s.rank;
       if (W8A8_SPILLS) s.spills = w8a8_spills(args, strips, row);
       s.c = args->c + row * s.ldc + column;
       s.from = args->accumulate ? s.c : args->bias ? args->bias + column : zeros;
@@ -400,7 +471,7 @@ static void w8a8_matmul_job(const ck_matmul_args *args, void *strips, size_t beg
       for (size_t r = 0; r < rows; r++)
         for (size_t i = 0; i < width; i += LANES) __builtin_prefetch(s.c + r * s.ldc + i, 1);
       w8a8_strip(&s, rows, width);
-      s.next += s.lines * ck_w8a8_terms(args->k);
+      s.next += s.lines * s.bytes;
     }
   }
 }

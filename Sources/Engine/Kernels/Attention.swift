@@ -10,9 +10,9 @@ import ComdBasics
 ///   - out: (T, heads · headSize), overwritten.
 ///   - logSumExp: (T, heads), overwritten: `log Σ exp(scores)` of each row, for the backward pass.
 ///   - q: (T, heads · headSize).
-///   - k: (T, keyValueHeads · headSize).
-///   - v: (T, keyValueHeads · headSize).
-/// - Precondition: T is `layout.rows`.
+///   - k: (K, keyValueHeads · headSize).
+///   - v: (K, keyValueHeads · headSize).
+/// - Precondition: T is `layout.rows`, and K is `layout.keyRows`.
 /// - Source: Vaswani et al. 2017, eq. 1; Ainslie et al. 2023 for the grouping.
 public func attention(
   into out: FloatBuffer, logSumExp: FloatBuffer, q: FloatBuffer, k: FloatBuffer, v: FloatBuffer,
@@ -21,7 +21,7 @@ public func attention(
   checkAttention([out, q], [k, v], logSumExp, layout, shape)
   let pieces = unsafe layout.pieces.map { piece in
     var call = unsafe ck_attention_piece(piece, out: out, q: q, k: k, v: v, shape)
-    unsafe call.log_sum_exp = logSumExp.base + piece.own.lowerBound * shape.heads
+    unsafe call.log_sum_exp = logSumExp.base + piece.queries.lowerBound * shape.heads
     return unsafe call
   }
   unsafe run(pieces, [], shape, layout, compute.matmulFormat) { call in
@@ -60,8 +60,8 @@ public func int8Attention(
 ///
 /// - Parameters:
 ///   - dq: (T, heads · headSize), overwritten.
-///   - dk: (T, keyValueHeads · headSize), overwritten.
-///   - dv: (T, keyValueHeads · headSize), overwritten.
+///   - dk: (K, keyValueHeads · headSize), overwritten.
+///   - dv: (K, keyValueHeads · headSize), overwritten.
 ///   - dOut: (T, heads · headSize).
 ///   - out: the result of `attention`.
 ///   - logSumExp: the one that `attention` wrote.
@@ -78,13 +78,13 @@ public func attentionBackward(
   var groupEnds: [Int] = []
   let layoutPieces = layout.pieces
   let pieces = unsafe layoutPieces.enumerated().map { index, piece in
-    let first = piece.own.lowerBound
+    let first = piece.queries.lowerBound
     var call = unsafe ck_attention_piece(piece, out: out, q: q, k: k, v: v, shape)
     unsafe call.log_sum_exp = logSumExp.base + first * shape.heads
     unsafe call.d_out = UnsafePointer(dOut.base + first * shape.columns)
     unsafe call.dq = dq.base + first * shape.columns
-    unsafe call.own_dk = dk.base + first * shape.keyValueColumns
-    unsafe call.own_dv = dv.base + first * shape.keyValueColumns
+    unsafe call.own_dk = dk.base + piece.own.lowerBound * shape.keyValueColumns
+    unsafe call.own_dv = dv.base + piece.own.lowerBound * shape.keyValueColumns
     unsafe call.prefix_dk = dk.base + piece.prefix.lowerBound * shape.keyValueColumns
     unsafe call.prefix_dv = dv.base + piece.prefix.lowerBound * shape.keyValueColumns
     // Branches of the same prefix add to the same keys and form a group; anything else begins a new
@@ -109,13 +109,14 @@ extension ck_attention_piece {
     unsafe self.init()
     let prefix = piece.prefix.lowerBound
     let own = piece.own.lowerBound
-    unsafe self.out = out.base + own * shape.columns
-    unsafe self.q = UnsafePointer(q.base + own * shape.columns)
+    unsafe self.out = out.base + piece.queries.lowerBound * shape.columns
+    unsafe self.q = UnsafePointer(q.base + piece.queries.lowerBound * shape.columns)
     unsafe own_k = UnsafePointer(k.base + own * shape.keyValueColumns)
     unsafe own_v = UnsafePointer(v.base + own * shape.keyValueColumns)
     unsafe prefix_k = UnsafePointer(k.base + prefix * shape.keyValueColumns)
     unsafe prefix_v = UnsafePointer(v.base + prefix * shape.keyValueColumns)
-    unsafe queries = piece.own.count
+    unsafe queries = piece.queries.count
+    unsafe first = piece.own.count - piece.queries.count
     unsafe self.own = piece.own.count
     unsafe self.prefix = piece.prefix.count
   }
@@ -182,6 +183,9 @@ func checkAttention(
   let rows = layout.rows
   precondition(layout.causal || shape.window == nil, "a window without an order of rows")
   for x in queries { precondition(x.count == rows * shape.columns, "(\(rows), heads·size)") }
-  for x in keys { precondition(x.count == rows * shape.keyValueColumns, "(\(rows), kv·size)") }
+  let keyRows = layout.keyRows
+  for x in keys {
+    precondition(x.count == keyRows * shape.keyValueColumns, "(\(keyRows), kv·size)")
+  }
   precondition(logSumExp.count == rows * shape.heads, "(\(rows), heads) expected")
 }

@@ -38,14 +38,20 @@ public struct AttentionShape: Equatable, Sendable {
 /// own branch. With `causal`, both see no rows after themselves and none before the shape's window.
 /// Several questions about one image are branches after one visual prefix; a plain sequence is
 /// only a prefix.
+///
+/// A branch may begin with shared rows, which have keys and values but no queries. There are then
+/// more rows of keys than of queries.
 public struct AttentionLayout: Equatable, Sendable {
   public struct Sequence: Equatable, Sendable {
     public var prefix: Int
     public var branches: [Int]
+    /// For each branch, the number of shared rows before its own.
+    public var shared: [Int]
 
-    public init(prefix: Int, branches: [Int] = []) {
+    public init(prefix: Int, branches: [Int] = [], shared: [Int]? = nil) {
       self.prefix = prefix
       self.branches = branches
+      self.shared = shared ?? branches.map { _ in 0 }
     }
 
     /// Rows of the prefix and all branches.
@@ -62,6 +68,7 @@ public struct AttentionLayout: Equatable, Sendable {
   public init(_ sequences: [Sequence], causal: Bool) {
     for sequence in sequences {
       precondition(sequence.prefix >= 0 && sequence.branches.allSatisfy { $0 >= 0 })
+      precondition(sequence.shared.count == sequence.branches.count)
     }
     self.sequences = sequences
     self.causal = causal
@@ -75,26 +82,34 @@ public struct AttentionLayout: Equatable, Sendable {
   /// All packed rows.
   public var rows: Int { sequences.reduce(0) { $0 + $1.rows } }
 
-  /// Consecutive query rows, `own`, which see all of `prefix`, and all of `own` or (`causal`) only
-  /// the rows up to themselves.
+  /// The rows of keys and of values.
+  public var keyRows: Int { sequences.reduce(rows) { $1.shared.reduce($0, +) } }
+
+  /// Consecutive query rows, which see all keys of `prefix`, and all of `own` or (`causal`) only
+  /// those up to themselves. The queries belong to the last keys of `own`.
   struct Piece: Equatable {
     var prefix: Range<Int>
     var own: Range<Int>
+    var queries: Range<Int>
   }
 
   /// Every prefix and branch that is not empty, in row order.
   var pieces: [Piece] {
     var pieces: [Piece] = []
-    var start = 0
+    var key = 0
+    var query = 0
+    func append(_ count: Int, shared: Int, after prefix: Range<Int>) {
+      let piece = Piece(
+        prefix: prefix, own: key..<key + shared + count, queries: query..<query + count)
+      if count > 0 { pieces.append(piece) }
+      key = piece.own.upperBound
+      query = piece.queries.upperBound
+    }
     for sequence in sequences {
-      let prefix = start..<start + sequence.prefix
-      start = prefix.upperBound
-      if !prefix.isEmpty {
-        pieces.append(Piece(prefix: prefix.lowerBound..<prefix.lowerBound, own: prefix))
-      }
-      for length in sequence.branches where length > 0 {
-        pieces.append(Piece(prefix: prefix, own: start..<start + length))
-        start += length
+      let prefix = key..<key + sequence.prefix
+      append(sequence.prefix, shared: 0, after: key..<key)
+      for (count, shared) in zip(sequence.branches, sequence.shared) {
+        append(count, shared: shared, after: prefix)
       }
     }
     return pieces

@@ -6,11 +6,11 @@
 ///   - weight: (out, in) row-major, as Hugging Face stores it.
 ///   - packed: the same weight packed by `packLinear` on this `compute`; faster and bit-identical.
 ///   - bias: (out).
+///   - update: (T, out), added to Y.
 /// - Precondition: the counts fit; `rows` is T.
 public func linear(
   into y: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer, packed: PackedMatrix? = nil,
-  bias: FloatBuffer?,
-  rows: Int, on compute: Compute
+  bias: FloatBuffer?, adding update: LowRankProduct? = nil, rows: Int, on compute: Compute
 ) {
   guard rows > 0 else { return }
   let inputs = x.count / rows
@@ -18,7 +18,7 @@ public func linear(
   precondition(bias.map { $0.count == outputs } ?? true, "a bias of \(outputs) expected")
   if let packed {
     let shape = MatMulShape(m: rows, n: outputs, k: inputs, transposeB: true)
-    return matmul(into: y, x, packed, bias: bias, shape, on: compute)
+    return matmul(into: y, x, packed, bias: bias, shape, adding: update, on: compute)
   }
   if let bias {
     for row in 0..<rows { y[row * outputs..<(row + 1) * outputs].copy(from: bias) }
@@ -26,6 +26,7 @@ public func linear(
   let shape = MatMulShape(
     m: rows, n: outputs, k: inputs, transposeB: true, accumulate: bias != nil)
   matmul(into: y, x, weight, shape, on: compute)
+  update?.add(to: y, on: compute)
 }
 
 /// Packs a linear layer's weight, (out, in), into `memory` for `linear`; nil when the backend does

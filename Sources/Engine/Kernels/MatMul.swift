@@ -58,10 +58,9 @@ public enum MatMulBackend: String, CaseIterable, Sendable {
 public struct PackedMatrix: Sendable {
   /// op(B) is (k, n).
   public let n, k: Int
-  /// The block-quantized format; nil: floats, or W8A8.
+  /// The block-quantized format; nil: floats, or `integers`.
   let codes: QuantizedLayout?
-  public internal(set) var isW8A8 = false
-  var isNarrow = false
+  public internal(set) var integers: IntegerScheme?
   /// The instruction set it was packed for, which determines the width of the panels.
   let instructionSet: InstructionSet
   /// The format of elements that are not quantised.
@@ -69,7 +68,7 @@ public struct PackedMatrix: Sendable {
   /// The panels one after the other; if quantised, their bytes.
   let panels: FloatBuffer
 
-  public var isQuantized: Bool { codes != nil || isW8A8 }
+  public var isQuantized: Bool { codes != nil || integers != nil }
   /// What its quantized blocks are multiplied with; nil if it has none.
   public var activations: QuantizedLayout.Activations? { codes?.activations }
 
@@ -135,13 +134,14 @@ public func pack(
 /// Bit-identical to `matmul(into:_:_:_:on:)` with the unpacked matrix. A bias is equivalent to
 /// initializing every row of C with it and accumulating.
 ///
-/// - Parameter bias: (n), not together with `accumulate`.
+/// - Parameters:
+///   - bias: (n), not together with `accumulate`.
+///   - update: added to C afterwards. With `integers`, that needs no further pass over C.
 /// - Precondition: the counts match the shape; `b` was packed on a `compute` with the same
 ///   instruction set.
 public func matmul(
   into c: FloatBuffer, _ a: FloatBuffer, _ b: PackedMatrix, bias: FloatBuffer? = nil,
-  _ shape: MatMulShape,
-  on compute: Compute
+  _ shape: MatMulShape, adding update: LowRankProduct? = nil, on compute: Compute
 ) {
   precondition(
     bias.map { $0.count == shape.n && !shape.accumulate } ?? true,
@@ -156,16 +156,51 @@ public func matmul(
   var call = unsafe ck_matmul_args(shape, compute.matmulFormat)
   unsafe (call.a, call.c) = (UnsafePointer(a.base), c.base)
   unsafe call.bias = bias.map { unsafe UnsafePointer($0.base) }
-  guard let layout = b.codes else {
-    unsafe (call.panels, call.w8a8) = (UnsafeRawPointer(b.panels.base), b.isW8A8)
-    unsafe call.narrow = b.isNarrow
-    unsafe ck_matmul(compute.pool, &call)
+  if let layout = b.codes {
+    var codes = unsafe layout.description(of: b.panels)
+    unsafe withUnsafePointer(to: &codes) { codes in
+      unsafe call.codes = codes
+      unsafe ck_matmul(compute.pool, &call)
+    }
+    update?.add(to: c, on: compute)
     return
   }
-  var codes = unsafe layout.description(of: b.panels)
-  unsafe withUnsafePointer(to: &codes) { codes in
-    unsafe call.codes = codes
+  unsafe call.panels = UnsafeRawPointer(b.panels.base)
+  unsafe call.integers = b.integers?.code ?? CK_NO_INTEGERS
+  guard let update, b.integers != nil, compute.matmulFormat == .f32 else {
     unsafe ck_matmul(compute.pool, &call)
+    update?.add(to: c, on: compute)
+    return
+  }
+  precondition(update.shape.m == shape.m && update.shape.n == shape.n, "another \(update.shape)")
+  var added = unsafe ck_matmul_args(update.shape, .f32)
+  unsafe (added.a, added.b) = (UnsafePointer(update.left.base), UnsafePointer(update.right.base))
+  unsafe withUnsafePointer(to: &added) { added in
+    unsafe call.update = added
+    unsafe ck_matmul(compute.pool, &call)
+  }
+}
+
+/// The product of two thin matrices, such as a LoRA adapter's part of a layer's output.
+public struct LowRankProduct {
+  let left: FloatBuffer
+  let right: FloatBuffer
+  let shape: MatMulShape
+
+  /// - Parameters:
+  ///   - left: (m, rank).
+  ///   - right: (rank, n), or (n, rank) if it is transposed.
+  public init(_ left: FloatBuffer, _ right: FloatBuffer, rank: Int, transposesRight: Bool) {
+    self.left = left
+    self.right = right
+    shape = MatMulShape(
+      m: left.count / rank, n: right.count / rank, k: rank, transposeB: transposesRight,
+      accumulate: true)
+  }
+
+  /// - Parameter c: (m, n).
+  public func add(to c: FloatBuffer, on compute: Compute) {
+    matmul(into: c, left, right, shape, on: compute)
   }
 }
 

@@ -18,6 +18,7 @@ public func peakGigaflops(
       case .f32: ck_fma_rate(isa)
       case .bf16: ck_bf16_rate(isa)
       case .int8, .w8a8: ck_int8_rate(isa)
+      case .w16a16: ck_int8_rate(isa) / 2
       }
     return max(best, rate / 1e9)
   }

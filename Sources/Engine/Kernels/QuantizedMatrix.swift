@@ -135,7 +135,7 @@ extension PackedMatrix {
   ///   - ids: (T), each below `outputs`.
   public func gatherRows(into y: FloatBuffer, ids: [Int32], on compute: Compute) {
     check(on: compute)
-    precondition(!isW8A8, "the rows of a W8A8 matrix are rotated")
+    precondition(integers == nil, "the rows of this matrix cannot be read")
     precondition(y.count == ids.count * k, "(\(ids.count), \(k)) expected")
     for (place, id) in ids.enumerated() {
       precondition((0..<n).contains(Int(id)), "row \(id) of \(n)")

@@ -2403,21 +2403,23 @@ const ProtobufCMessageDescriptor comd__training_status__descriptor =
   (ProtobufCMessageInit) comd__training_status__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCEnumValue comd__precision__enum_values_by_number[4] =
+static const ProtobufCEnumValue comd__precision__enum_values_by_number[5] =
 {
   { "PRECISION_F32", "COMD__PRECISION__PRECISION_F32", 0 },
   { "PRECISION_BF16", "COMD__PRECISION__PRECISION_BF16", 1 },
   { "PRECISION_INT8", "COMD__PRECISION__PRECISION_INT8", 2 },
   { "PRECISION_W8A8", "COMD__PRECISION__PRECISION_W8A8", 3 },
+  { "PRECISION_W16A16", "COMD__PRECISION__PRECISION_W16A16", 4 },
 };
 static const ProtobufCIntRange comd__precision__value_ranges[] = {
-{0, 0},{0, 4}
+{0, 0},{0, 5}
 };
-static const ProtobufCEnumValueIndex comd__precision__enum_values_by_name[4] =
+static const ProtobufCEnumValueIndex comd__precision__enum_values_by_name[5] =
 {
   { "PRECISION_BF16", 1 },
   { "PRECISION_F32", 0 },
   { "PRECISION_INT8", 2 },
+  { "PRECISION_W16A16", 4 },
   { "PRECISION_W8A8", 3 },
 };
 const ProtobufCEnumDescriptor comd__precision__descriptor =
@@ -2427,9 +2429,9 @@ const ProtobufCEnumDescriptor comd__precision__descriptor =
   "Precision",
   "Comd__Precision",
   "comd",
-  4,
+  5,
   comd__precision__enum_values_by_number,
-  4,
+  5,
   comd__precision__enum_values_by_name,
   1,
   comd__precision__value_ranges,

@@ -18,6 +18,7 @@ extension GenerationRequest {
     case .bf16: writer.byte(1)
     case .int8: writer.byte(2)
     case .w8a8: writer.byte(3)
+    case .w16a16: writer.byte(4)
     }
     switch form {
     case .text: break
@@ -50,6 +51,7 @@ extension GenerationRequest {
       if reader.skip([1]) { return .bf16 }
       if reader.skip([2]) { return .int8 }
       if reader.skip([3]) { return .w8a8 }
+      if reader.skip([4]) { return .w16a16 }
       return .f32
     }
     try self.init(

@@ -38,7 +38,7 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   /// Whether the student is saved in bf16 if that costs nothing: see `TrainingState.encoding`.
   public var savesBF16 = false
   public var seed: UInt64
-  /// f32 or bf16, or w8a8 if `freezesLanguageModel`.
+  /// f32 or bf16, or w8a8 or w16a16 if `freezesLanguageModel`.
   public var precision: Precision
 
   public init(
@@ -71,6 +71,28 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   public func steps(samples: Int) -> Int {
     epochs * ((samples + batch - 1) / batch + (stopsEarly ? 1 : 0))
   }
+
+  /// A larger batch must leave an epoch this many steps. With half as many, a student with LoRA was
+  /// three points less accurate.
+  public static let epochStepsMin = 250
+
+  /// These arguments with a batch that suits `samples` samples. It is doubled, together with the
+  /// virtual ranks, while it stays within `batchMax` and leaves `epochStepsMin` steps. The learning
+  /// rate grows with its square root, to at most twice its value.
+  ///
+  /// - Source: Malladi et al. 2022, arXiv:2205.10287, for the square root.
+  public func grown(upTo batchMax: Int?, samples: Int) -> TrainingArguments {
+    var factor = 1
+    while 2 * factor * batch <= min(batchMax ?? 0, samples / Self.epochStepsMin) { factor *= 2 }
+    var arguments = self
+    arguments.batch *= factor
+    arguments.virtualRanks = min(virtualRanks * factor, max(virtualRanks, arguments.batch))
+    arguments.learningRate *= min(2, Double(factor).squareRoot())
+    return arguments
+  }
+
+  /// The most workers that can share a step.
+  public var workersMax: Int { min(batch, virtualRanks) }
 
   /// More epochs on a small dataset would only memorize it.
   public static let extendedEpochsMax = 5

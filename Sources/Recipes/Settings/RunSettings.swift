@@ -43,6 +43,8 @@ public struct RunSettings: Hashable, Sendable {
   public var pretrain: TrainingArguments
   /// The fine-tuning in every iteration.
   public var finetune: TrainingArguments
+  /// See `fineTuning(samples:)`; nil if the batch of `finetune` does not grow.
+  public var maxBatchSize: Int?
   public var minSteps = MinSteps()
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
@@ -109,10 +111,16 @@ public struct RunSettings: Hashable, Sendable {
     }
   }
 
+  /// `finetune`, with the batch and the epochs for this many samples.
+  public func fineTuning(samples: Int) -> TrainingArguments {
+    finetune.grown(upTo: maxBatchSize, samples: samples)
+      .extended(to: minSteps.finetune, samples: samples)
+  }
+
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining }
 
-  /// Whether no stage trains the weights of the student's language model, which `w8a8` requires.
+  /// Whether no stage trains the weights of the student's language model.
   public var freezesLanguageModel: Bool {
     finetune.freezesLanguageModel && (!hasPretraining || pretrain.freezesLanguageModel)
   }

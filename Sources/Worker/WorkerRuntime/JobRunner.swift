@@ -27,6 +27,7 @@ actor JobRunner {
   private let compute: Compute
   private let memoryBytes: Int?
   private let torch: TorchEngine?
+  private let wrapper: (any EngineWrapper)?
   private let serveCommand: String?
   private let trainer: ExternalTrainer?
   private let folder: String
@@ -49,7 +50,7 @@ actor JobRunner {
   init(
     library: ModelLibrary, blobs: BlobClient, compute: Compute,
     memoryBytes: Int? = nil, torch: TorchEngine? = nil, commands: EngineSettings? = nil,
-    folder: String, activity: Activity, log: Logger
+    wrapper: (any EngineWrapper)? = nil, folder: String, activity: Activity, log: Logger
   ) throws {
     self.library = library
     self.compute = compute
@@ -57,6 +58,7 @@ actor JobRunner {
     serveCommand = commands?.serve
     self.log = log
     self.torch = torch
+    self.wrapper = wrapper
     let capacity = torch.map { 2 * $0.device.torchBatchSize } ?? GenerationLimits().batchMax
     runningMax = commands?.serve == nil ? capacity : .max
     // The commands run in other folders.
@@ -93,7 +95,10 @@ actor JobRunner {
         return .machineFault("\(error)")
       }
     } else {
-      do { state = .local(try await load(served), served) } catch {
+      do {
+        let backend = try await load(served)
+        state = .local(wrapper?.wrap(backend) ?? backend, served)
+      } catch {
         return JobFailure(error, model: served.digest)
       }
     }

@@ -75,12 +75,11 @@ actor ModelLibrary {
     loaded.removeAll { $0.digest == digest }
     let isFrozen =
       arguments.inferencePrecision != .f32 && !arguments.trained.includesVision
-    let isW8A8 = arguments.precision == .w8a8 && arguments.freezesLanguageModel
     return try Model.load(
       try await path(of: digest), adapters: arguments.adapters, seed: arguments.seed,
       towerCache: features,
       frozenTower: isFrozen ? .generation(arguments.inferencePrecision, on: compute) : .anything,
-      w8a8Decoder: isW8A8 ? compute : nil)
+      frozenDecoder: arguments.freezesLanguageModel ? (arguments.precision, compute) : nil)
   }
 
   /// The sizes of a model. The files of one that is in memory are not read again for this.

@@ -13,6 +13,7 @@ struct TrainingLoader: Sendable {
   let blobs: BlobClient
   /// Nil for the native engine.
   var torch: TorchEngine?
+  var wrapper: (any EngineWrapper)?
 
   /// Runs on the caller's thread, which is the training thread.
   nonisolated(nonsending) func load(
@@ -35,7 +36,7 @@ struct TrainingLoader: Sendable {
       let student = try await library.student(plan.model, plan.arguments, on: compute)
       objective = try nativeObjective(student, samples, plan.arguments, pin, on: compute)
     }
-    let state = TrainingState(plan: plan, objective)
+    let state = TrainingState(plan: plan, wrapper?.wrap(objective) ?? objective)
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {
       try await SavedState(checkpoint, blobs).restore(state.weights, blobs)

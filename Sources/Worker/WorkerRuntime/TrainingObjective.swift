@@ -1,16 +1,16 @@
 import ComdBackends
 import ComdBlobStore
 import ComdFormats
-import ComdKernels
-import ComdMessages
-import ComdTransformer
+package import ComdKernels
+package import ComdMessages
+package import ComdTransformer
 import Foundation
 
 /// What an engine contributes to training: a vector of weights, and the gradient of its loss.
 ///
 /// Samples are named by their index among the training samples, or among the validation samples.
 /// `step` tells an engine whether the weights may have changed since the last call.
-protocol TrainingObjective: AnyObject {
+package protocol TrainingObjective: AnyObject {
   /// Called with each finished part of a gradient: see `Trainer.gradient`.
   typealias Finished = (Range<Int>, FloatBuffer, LossSum) -> Void
 
@@ -34,6 +34,12 @@ protocol TrainingObjective: AnyObject {
   /// Returns a function that writes the student into a folder. It may be called on another thread,
   /// as long as the weights do not change.
   func exporter() -> @Sendable (_ folder: String) throws -> Void
+}
+
+/// Stands between a worker and its engine. A benchmark makes a tiny model as slow as a real one.
+package protocol EngineWrapper: Sendable {
+  func wrap(_ backend: any Backend) -> any Backend
+  func wrap(_ objective: any TrainingObjective) -> any TrainingObjective
 }
 
 /// Training with the native engine.

@@ -36,6 +36,7 @@ public struct WorkerOptions: Sendable {
   /// The folder in which a coordinator on this machine links its large files, and its workers keep
   /// their image features together.
   public var sharedFolder: String?
+  package var wrapper: (any EngineWrapper)?
 
   public static let defaultPorts = 7702...7799
 
@@ -178,13 +179,16 @@ public struct WorkerService: Sendable {
       library: library, blobs: blobs, folder: folder, control: control, log: log)
     let activity = Activity()
     let rank = try TrainingWorker(
-      me: me, loader: TrainingLoader(library: library, blobs: blobs, torch: torch), mesh: mesh,
+      me: me,
+      loader: TrainingLoader(
+        library: library, blobs: blobs, torch: torch, wrapper: options.wrapper), mesh: mesh,
       members: members, activity: activity, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)
     let runner = try JobRunner(
       library: library, blobs: blobs, compute: compute,
       memoryBytes: options.memoryBytes.map { Int($0) }, torch: torch, commands: options.engine,
+      wrapper: options.wrapper,
       folder: folder + "/engine", activity: activity, log: log)
     let session = WorkerSession(
       identity: WorkerHello(

@@ -7,7 +7,7 @@ struct MatMulTests {
   static let shapes = [
     (1, 1, 1), (1, 576, 192), (2, 33, 7), (6, 65, 63), (7, 64, 300), (9, 192, 192),
     (14, 32, 256), (15, 31, 257), (29, 100, 65), (63, 1, 576), (113, 130, 17), (225, 77, 515),
-    (40, 1030, 33),
+    (40, 1030, 33), (131, 16, 290), (19, 11, 37),
   ]
 
   @Test("is bit-identical to one chain of multiply-adds on any instruction set and thread count")

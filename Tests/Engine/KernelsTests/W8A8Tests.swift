@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdKernels
 import Testing
 
@@ -9,25 +10,25 @@ private func relativeError(_ found: FloatBuffer, _ exact: FloatBuffer) -> Float 
   return (squares / exact.array.reduce(0) { $0 + $1 * $1 }).squareRoot()
 }
 
-@Suite("A W8A8 matmul")
+@Suite("A W8A8 or W16A16 matmul")
 struct W8A8MatMulTests {
   private func product(
     _ a: FloatBuffer, _ weight: FloatBuffer, k: Int, bias: FloatBuffer? = nil,
-    adding start: FloatBuffer? = nil, isNarrow: Bool = false, on compute: Compute
+    adding start: FloatBuffer? = nil, _ integers: IntegerScheme = .w8a8,
+    update: LowRankProduct? = nil, on compute: Compute
   ) -> FloatBuffer {
     let (m, n) = (a.count / k, weight.count / k)
-    let matrix = PackedMatrix(w8a8: (n, k), isNarrow: isNarrow, in: Arena(), on: compute)
-    for row in 0..<n { matrix.quantizeRow(row, weight[row * k..<(row + 1) * k].array, on: compute) }
+    let matrix = PackedMatrix(integers, of: weight, outputs: n, in: Arena(), on: compute)
     let c = start?.copy ?? FloatBuffer([Float](repeating: .nan, count: m * n))
     let shape = MatMulShape(m: m, n: n, k: k, transposeB: true, accumulate: start != nil)
-    matmul(into: c, a, matrix, bias: bias, shape, on: compute)
+    matmul(into: c, a, matrix, bias: bias, shape, adding: update, on: compute)
     return c
   }
 
   @Test(
     "is bit-identical to the reference on any instruction set and threads",
-    arguments: [false, true])
-  func reference(isNarrow: Bool) throws {
+    arguments: IntegerScheme.allCases)
+  func reference(integers: IntegerScheme) throws {
     var values = Values(41)
     let small = (1...13).map { ($0, 33, 70) }
     for (m, n, k) in small + [(1, 1, 1), (25, 64, 64), (7, 100, 1000), (260, 40, 3100)] {
@@ -36,28 +37,71 @@ struct W8A8MatMulTests {
       let (bias, start) = (values.floats(n), values.floats(m * n))
       let starts = [[Float](repeating: 0, count: m * n), (0..<m).flatMap { _ in bias.array }]
       let expected = (starts + [start.array]).map {
-        w8a8MatMulReference(a, weight, k: k, start: $0, isNarrow: isNarrow).map(\.bitPattern)
+        integerMatMulReference(a, weight, k: k, start: $0, integers).map(\.bitPattern)
       }
       for compute in try everyCompute() {
         let found = [
-          product(a, weight, k: k, isNarrow: isNarrow, on: compute),
-          product(a, weight, k: k, bias: bias, isNarrow: isNarrow, on: compute),
-          product(a, weight, k: k, adding: start, isNarrow: isNarrow, on: compute),
+          product(a, weight, k: k, integers, on: compute),
+          product(a, weight, k: k, bias: bias, integers, on: compute),
+          product(a, weight, k: k, adding: start, integers, on: compute),
         ]
         #expect(found.map(\.bits) == expected, "\(m) × \(n) × \(k) on \(compute.instructionSet)")
       }
     }
   }
 
-  @Test("does not saturate if all codes are at their limits", arguments: [false, true])
-  func limits(isNarrow: Bool) throws {
+  @Test("does not saturate if all codes are at their limits", arguments: IntegerScheme.allCases)
+  func limits(integers: IntegerScheme) throws {
     // The rotation makes all terms of such a row equal.
     let rows = FloatBuffer([1, -1].flatMap { [$0] + repeatElement(0, count: 63) })
-    let expected = w8a8MatMulReference(rows, rows, k: 64, start: [0, 0, 0, 0], isNarrow: isNarrow)
+    let expected = integerMatMulReference(rows, rows, k: 64, start: [0, 0, 0, 0], integers)
     for compute in try everyCompute() {
-      #expect(product(rows, rows, k: 64, isNarrow: isNarrow, on: compute).array == expected)
+      #expect(product(rows, rows, k: 64, integers, on: compute).array == expected)
     }
     #expect(abs(expected[0] - 1) < 0.02)
+  }
+
+  @Test(
+    "adds a low-rank product with the bits of a separate matmul", arguments: IntegerScheme.allCases,
+    [false, true])
+  func update(integers: IntegerScheme, transposesRight: Bool) throws {
+    var values = Values(46)
+    for (m, n, k, rank) in [(1, 1, 1, 1), (13, 33, 70, 3), (270, 100, 3100, 16), (5, 70, 64, 300)] {
+      let (a, weight, start) = (values.floats(m * k), values.floats(n * k), values.floats(m * n))
+      let update = LowRankProduct(
+        values.floats(m * rank), values.floats(rank * n), rank: rank,
+        transposesRight: transposesRight)
+      for compute in try everyCompute() {
+        let expected = product(a, weight, k: k, adding: start, integers, on: compute)
+        update.add(to: expected, on: compute)
+        let found = product(a, weight, k: k, adding: start, integers, update: update, on: compute)
+        #expect(found.bits == expected.bits, "\(m) × \(n) × \(k) on \(compute.instructionSet)")
+      }
+    }
+  }
+
+  @Test(
+    "in 16 bits does not overflow if a token equals the weights", arguments: [1, 2, 576, 131_072])
+  func parallel(k: Int) throws {
+    let row = FloatBuffer([Float](repeating: -1, count: k))
+    for compute in try everyCompute() {
+      #expect(abs(product(row, row, k: k, .w16a16, on: compute)[0] / Float(k) - 1) < 0.02)
+    }
+  }
+
+  @Test("in 16 bits is closer to f32 than bf16 is")
+  func closerThanBF16() throws {
+    var values = Values(47)
+    let (m, n, k, compute) = (8, 64, 1_536, try Compute())
+    let (a, weight) = (values.floats(m * k), values.floats(n * k))
+    let floats = FloatFormat.allCases.map { format in
+      let c = FloatBuffer(zeros: m * n)
+      let shape = MatMulShape(m: m, n: n, k: k, transposeB: true)
+      matmul(into: c, a, weight, shape, on: compute.with(matmul: format))
+      return c
+    }
+    let error = relativeError(product(a, weight, k: k, .w16a16, on: compute), floats[0])
+    #expect(3 * error < relativeError(floats[1], floats[0]))
   }
 
   @Test("keeps the small channels of a token that has an outlier")
@@ -74,13 +118,13 @@ struct W8A8MatMulTests {
 
   @Test(
     "gives NaN for a token that is not finite, and only for that",
-    arguments: [Float.nan, .infinity])
-  func notFinite(value: Float) throws {
+    arguments: [Float.nan, .infinity], IntegerScheme.allCases)
+  func notFinite(value: Float, integers: IntegerScheme) throws {
     var values = Values(43)
     let (a, weight) = (values.floats(3 * 100), values.floats(5 * 100))
     a[170] = value
     for compute in try everyCompute() {
-      let found = product(a, weight, k: 100, on: compute).array
+      let found = product(a, weight, k: 100, integers, on: compute).array
       #expect(found.indices.filter { found[$0].isNaN } == Array(5..<10))
     }
   }

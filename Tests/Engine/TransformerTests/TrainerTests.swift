@@ -44,6 +44,41 @@ struct TrainerTests {
     #expect(relativeDifference(gradient, gradientApart) < 1e-4)
   }
 
+  @Test(
+    "computes only the tokens of branches that differ and that predict something",
+    arguments: ["llava-clip", "gemma3", "qwen3-vl", "qwen2-window"], FloatFormat.allCases)
+  func sharedTokens(name: String, format: FloatFormat) throws {
+    let golden = try Golden(name)
+    let images = golden.model.vlm == nil ? [] : try golden.images
+    let image = images.prefix(1).map { _ in TrainingSegment(.image(0), trained: false) }
+    func asked(_ tokens: [Int32]) -> [TrainingSegment] {
+      tokens.map { TrainingSegment(.token($0), trained: false) }
+    }
+    var random = SeededRandom(seed: 1)
+    for prefix in [asked([7]) + image + asked([9]), []] {
+      // With so few different tokens, many branches begin alike, and some are equal.
+      var branches = (0..<12).map { _ in
+        asked((0...random.below(4)).map { _ in Int32(11 + random.below(2)) })
+          + text((0..<random.below(3)).map { _ in Int32(11 + random.below(2)) })
+          + asked(random.below(2) == 0 ? [] : [6])
+      }
+      branches += [asked([11]) + image + text([12, 13]), asked([11]) + image + text([12, 14])]
+      func result(_ samples: [TrainingInput]) throws -> (LossSum, [Float], rows: Int) {
+        let trainer = Trainer(
+          model: golden.model.with(matmul: format), trained: .projectorAndLanguage,
+          compute: try Compute(threads: 2))
+        let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
+        let sum = try trainer.gradient(of: samples, into: gradient)
+        return (sum, gradient.array, trainer.cost.tokensRead)
+      }
+      let packed = try result([TrainingInput(images: images, prefix: prefix, branches: branches)])
+      let apart = try result(branches.map { TrainingInput(images: images, prefix: prefix + $0) })
+      #expect(packed.0.tokens == apart.0.tokens && abs(packed.0.loss - apart.0.loss) < 1e-3)
+      #expect(relativeDifference(packed.1, apart.1) < (format == .f32 ? 1e-4 : 0.03))
+      if prefix.isEmpty, image.isEmpty { #expect(2 * packed.rows < apart.rows) }
+    }
+  }
+
   @Test("sums the gradients of two samples")
   func additive() throws {
     let golden = try Golden("llava-dinov2")

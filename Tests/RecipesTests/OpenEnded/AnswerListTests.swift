@@ -19,9 +19,12 @@ private struct Teacher: Sendable {
   /// The fractions of its listed answers that differ from its single ones, and that are missing.
   var contradictions = 0.0
   var omissions = 0.0
+  /// Whether the student's answers are such that only a judge can compare them.
+  var needsJudge = false
 
   var workers: Workers {
     Workers { job in
+      if needsJudge, job.role == .student { return "Among assorted wares we notice bulky goods." }
       guard job.role != .student, job.role != .judge else { return job.plausibleResult.text }
       let items = job.listItems
       if items.isEmpty { return answer(to: job.text) }
@@ -87,6 +90,48 @@ struct AnswerListTests {
     let validation = run.jobs(of: .evaluation(.teacher, set: 0, iteration: 0))
     #expect(validation.count > 20 && validation.allSatisfy(\.listItems.isEmpty))
     #expect(images.isDisjoint(with: validation.compactMap(\.request.image)))
+  }
+
+  /// A run whose teacher is an endpoint, and whose user has 100 questions.
+  private func servedRun(_ teacher: Teacher, perImage: Int = 1, iterations: Int = 1) throws
+    -> MemoryRun
+  {
+    let inputs = try TinyInputs(
+      instructions: 100, perImage: perImage, unusedImages: 60,
+      method: "answers_per_request: 15, max_teacher_requests: 300, iterations: \(iterations)")
+    let run = try MemoryRun(inputs, teacher.workers)
+    run.settings.endpoints[.teacher] = EndpointSettings(url: "http://127.0.0.1:1/v1", model: "m")
+    return run
+  }
+
+  @Test(
+    "gets only requests ahead of their phase that the run then makes",
+    arguments: [
+      Teacher(), Teacher(omissions: 0.3), Teacher(omissions: 1), Teacher(contradictions: 0.5),
+      Teacher(needsJudge: true), Teacher(omissions: 0.3, needsJudge: true),
+    ], [(1, 1), (4, 1), (1, 2)])
+  fileprivate func prefetched(teacher: Teacher, shape: (perImage: Int, iterations: Int))
+    async throws
+  {
+    let run = try servedRun(teacher, perImage: shape.perImage, iterations: shape.iterations)
+    try await run.finish()
+    let prefetched = Set(run.events.prefetched.map(\.request.address))
+    #expect(!prefetched.isEmpty && prefetched.isSubset(of: run.events.jobs.map(\.address)))
+    #expect(run.requests <= 300)
+  }
+
+  @Test("gets most training requests before the student is evaluated, unless there is a budget")
+  func early() async throws {
+    let run = try servedRun(Teacher())
+    try await run.finish()
+    let early = run.events.prefetched.filter { $0.phase == .augmenting(0) }.map(\.request.address)
+    let late = run.events.computed.filter { $0.phase.kind == "answering" }.map(\.job.address)
+    #expect(2 * Set(early).intersection(late).count > late.count)
+
+    let limited = try servedRun(Teacher())
+    limited.settings.budget = 1_000
+    try await limited.finish()
+    #expect(limited.events.prefetched.isEmpty)
   }
 
   @Test("is asked about an image again only after all others, and never a third time")

@@ -51,6 +51,31 @@ struct DefaultsTests {
     #expect(settings.method.answersPerRequest == 1 && settings.method.maxTeacherRequests == 2_000)
   }
 
+  @Test(
+    "let the batch grow with the samples, whatever the limit",
+    arguments: [
+      (10, 2, 1), (999, 2, 1), (1_000, 4, 2.0.squareRoot()), (8_000, 32, 2), (1_000_000, 64, 2),
+    ])
+  func growingBatch(samples: Int, batch: Int, factor: Double) throws {
+    for limit in [900, 100_000] {
+      let settings = try resolve("method: { max_teacher_requests: \(limit) }").settings
+      let arguments = settings.fineTuning(samples: samples)
+      #expect(arguments.batch == batch && arguments.virtualRanks == batch)
+      #expect(arguments.learningRate == 5e-4 * factor && arguments.projectorLearningRate == 1e-4)
+    }
+  }
+
+  @Test(
+    "keep a batch that the user has tuned, and the paper's",
+    arguments: [
+      "finetune: { batch_size: 2 }", "finetune: { virtual_ranks: 2 }",
+      "finetune: { learning_rate: 1e-4 }", "finetune: { lora: false }", "method: { preset: paper }",
+    ])
+  func fixedBatch(keys: String) throws {
+    let settings = try resolve(keys).settings
+    #expect(settings.fineTuning(samples: 1_000_000) == settings.finetune)
+  }
+
   @Test("are one iteration with LoRA, small batches and 900 requests")
   func instructions() throws {
     let settings = try resolve().settings

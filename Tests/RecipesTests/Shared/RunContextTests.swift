@@ -48,6 +48,31 @@ private struct Bench {
 struct RunContextTests {
   private struct Interrupted: Error {}
 
+  private func optional(_ count: Int) -> Requests {
+    Requests(JobArray("optional", role: .student), count: count) { request("o\($0)") }
+  }
+
+  @Test("does not wait for optional jobs, and submits each once, also after a restart")
+  func optionalJobs() async throws {
+    var bench = try Bench()
+    bench.workers.window = 1_000
+    for _ in 0..<2 {
+      let run = try await bench.start()
+      try await run.occupyWorkers(with: optional(500))
+    }
+    #expect(bench.events.jobs.count == 500 && bench.events.computed.isEmpty)
+  }
+
+  @Test("fails if only optional jobs have results")
+  func onlyOptionalResults() async throws {
+    var bench = try Bench()
+    bench.workers = Workers(reply: { $0.role == .student ? $0.plausibleResult : nil }, seed: nil)
+    let run = try await bench.start()
+    try await run.occupyWorkers(with: optional(5))
+    await #expect(throws: RunFailure.self) { try await run.ask(questions(3)) }
+    #expect(bench.events.outlooks.last?.optional == 5)
+  }
+
   @Test("gives each list its own bar, which also counts what had ended before a restart")
   func stages() async throws {
     let bench = try Bench()

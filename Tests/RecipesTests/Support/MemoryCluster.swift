@@ -46,6 +46,8 @@ final class History: Sendable {
     /// For each job, how many had been computed when it was created.
     var computedBefore: [JobID: Int] = [:]
     var mostUnfinished = 0
+    /// The requests that a recipe has promised to submit, each with the phase of that promise.
+    var prefetched: [(request: LabeledRequest, phase: RunPhase)] = []
     var plans: [TrainingPlan] = []
     var outlooks: [JobOutlook] = []
     var warnings: [String] = []
@@ -128,6 +130,10 @@ actor MemoryCluster: Cluster {
     if outlook.usesResults { changes.append(.resultsUsed(throughJob: JobID(created))) }
     try store.commit(changes)
     return workers.window
+  }
+
+  func prefetch(_ requests: [LabeledRequest]) {
+    history.update { [phase] in $0.prefetched += requests.map { ($0, phase) } }
   }
 
   func endedJobs() throws -> [EndedJob] {

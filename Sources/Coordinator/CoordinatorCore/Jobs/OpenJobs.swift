@@ -62,6 +62,8 @@ struct OpenJobs: Sendable {
 
   var count: Int { waiting.count + retryFailures.count + waitingAlone.count }
   var isEmpty: Bool { count == 0 }
+  /// Without retries.
+  func count(for model: Digest) -> Int { countsOfModels[model] ?? 0 }
   /// Whether all queued jobs already have results and only await confirmation.
   var haveResults: Bool {
     count == confirming.values.joined().reduce(0) { $0 + counts[$1, default: 0] }

@@ -72,6 +72,8 @@ public struct JobOutlook: Hashable, Sendable {
   /// Whether the recipe may now read the results of all jobs so far. Until it does, a faulty
   /// worker's results can still be replaced.
   public var usesResults: Bool
+  /// How many of the phase's jobs only occupy idle workers. The phase does not wait for them.
+  public var optional = 0
 
   public init(
     unsubmitted: Int = 0, dependent: Int = 0, toleratesFailures: Bool = false,

@@ -15,7 +15,8 @@ extension RunMachine {
   mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
     let quarantined = scheduler.board.quarantined
     if quarantined > MachineSettings.alwaysToleratedFailures, !outlook.toleratesFailures {
-      let jobs = scheduler.board.counts.settled + scheduler.board.counts.unsettled + outlook.toCome
+      let counts = scheduler.board.counts
+      let jobs = counts.settled + counts.unsettled + outlook.toCome - outlook.optional
       let byShare = Int(Double(jobs) * settings.toleratedFailureShare)
       let allowed = max(MachineSettings.alwaysToleratedFailures, byShare)
       if quarantined > allowed {

@@ -130,6 +130,12 @@ public struct RunMachine: Sendable {
     return queued + scheduler.board.counts.leased
   }
 
+  /// Whether the run is under way, but has no job waiting for this model.
+  public func leavesIdle(_ model: Digest) -> Bool {
+    failure == nil && phase != .finished && !scheduler.isPaused
+      && scheduler.board.open.count(for: model) == 0
+  }
+
   /// The role of the model that runs an open job.
   public func role(of job: JobID) -> ModelRole? {
     scheduler.board.entries[job]?.job.label.array.role

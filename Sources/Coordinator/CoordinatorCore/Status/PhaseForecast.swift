@@ -9,14 +9,18 @@ public struct PhaseForecast: Hashable, Sendable {
   public var role: ModelRole
   /// The student's time on one CPU core, computed from FLOPs; nil if it is not known.
   public var coreSeconds: Double?
+  /// The most workers that can share that time; nil if there is no limit.
+  public var workersMax: Int?
 
   public init(
-    _ phase: RunPhase, requests: Int = 0, to role: ModelRole = .teacher, coreSeconds: Double? = 0
+    _ phase: RunPhase, requests: Int = 0, to role: ModelRole = .teacher, coreSeconds: Double? = 0,
+    workersMax: Int? = nil
   ) {
     self.phase = phase
     self.requests = requests
     self.role = role
     self.coreSeconds = coreSeconds
+    self.workersMax = workersMax
   }
 }
 

@@ -128,6 +128,7 @@ extension TrainingMachine {
     return StatusReport.Training(
       name: plan.training.name, steps: position, stepsTotal: stepsTotal, loss: lastLoss,
       members: members.map(\.worker.name), doing: activity.description,
-      epochSteps: plan.arguments.stopsEarly ? plan.epochSteps : nil)
+      epochSteps: plan.arguments.stopsEarly ? plan.epochSteps : nil,
+      workersMax: plan.arguments.workersMax)
   }
 }

@@ -37,6 +37,8 @@ public struct StatusReport: Codable, Sendable {
     public var doing: String
     /// The steps of an epoch, if training may stop after each.
     public var epochSteps: Int?
+    /// The most workers that can share a step.
+    public var workersMax: Int?
   }
   public struct Jobs: Codable, Sendable {
     public var waiting = 0

@@ -14,6 +14,10 @@ package protocol Cluster: Sendable {
   /// - Returns: the number of unfinished jobs that keeps the workers busy.
   func submit(_ requests: [LabeledRequest], outlook: JobOutlook) async throws -> Int
 
+  /// Lets endpoints answer these requests when they have nothing else to do, and store the answers
+  /// in the ledger. Requests to other models are ignored.
+  func prefetch(_ requests: [LabeledRequest]) async
+
   /// Waits until jobs have ended, and returns each of them once, in any order. They may include
   /// jobs from before a restart.
   func endedJobs() async throws -> [EndedJob]

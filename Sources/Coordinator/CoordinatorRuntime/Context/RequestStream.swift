@@ -129,9 +129,10 @@ package final class RequestStream {
     let new = try withoutStoredJobs(requests)
     for request in new { awaited[request.label] = request.address }
     let haveAllEnded = awaited.isEmpty && unsentCount == 0
-    let outlook = JobOutlook(
+    var outlook = JobOutlook(
       unsubmitted: unsentCount, dependent: dependent, toleratesFailures: toleratesFailures,
       activeArrays: Set(unanswered.keys), usesResults: usesRepliesAtOnce || haveAllEnded)
+    outlook.optional = context.optionalJobs.count
     window = try await context.cluster.submit(new, outlook: outlook)
   }
 

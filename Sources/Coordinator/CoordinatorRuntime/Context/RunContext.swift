@@ -18,6 +18,8 @@ package final class RunContext {
   package let store: RunStore
   package let progress: RecipeProgress
   let cluster: any Cluster
+  /// The jobs of this phase from `occupyWorkers`.
+  private(set) var optionalJobs: [JobLabel] = []
 
   package init(store: RunStore, cluster: any Cluster, progress: RecipeProgress = RecipeProgress()) {
     self.store = store
@@ -67,6 +69,7 @@ package final class RunContext {
   /// - Parameter keepsJobs: false if the phase's inputs have changed since it was interrupted.
   package func enter(_ phase: RunPhase, keepsJobs: Bool = true) async throws {
     progress.update { $0.stage = nil }
+    optionalJobs = []
     try await cluster.enter(phase, keepsJobs: keepsJobs)
   }
 
@@ -140,6 +143,34 @@ package final class RunContext {
       maxMissing: toleratesFailures ? .max : 0)
   }
 
+  // MARK: Overlapping phases
+
+  /// Has an endpoint answer requests that a later call is certain to ask, whenever it would
+  /// otherwise be idle. That call then finds them in the ledger, so this changes only its time.
+  package func prefetch(_ list: Requests) async throws {
+    let open = try withoutEnded(list)
+    let requests = try open.positions.prefix(Self.overlappingMax).map(open.labeledRequest)
+    try store.adoptCarriedAnswers(for: requests.map { ($0.address, $0.request) })
+    await cluster.prefetch(requests)
+  }
+
+  /// Gives the workers requests whose results nobody reads, to fill their caches. The phase does not
+  /// wait for them, and those that are unfinished at its end are discarded.
+  package func occupyWorkers(with list: Requests) async throws {
+    let ended = try store.endedIndices(of: list.array)
+    let open = list.filter { !ended.contains($0) }
+    let requests = try open.positions.prefix(Self.overlappingMax).map(open.labeledRequest)
+    if requests.isEmpty { return }
+    optionalJobs = requests.map(\.label)
+    let new = try zip(requests, store.jobs(labeled: optionalJobs)).filter { $1 == nil }.map(\.0)
+    _ = try await cluster.submit(new, outlook: JobOutlook(toleratesFailures: true))
+  }
+
+  /// The most requests that either call takes from its list, which bounds their memory.
+  private static let overlappingMax = 4_096
+
+  // MARK: Failures and resuming
+
   /// How the jobs of the current phase have ended, with the records that `lists` name for them.
   package func summary(naming lists: [Requests]) async -> PhaseSummary {
     await cluster.summary().naming(lists)
@@ -165,7 +196,11 @@ package final class RunContext {
   /// Throws if every job of the phase was quarantined, and these requests have no earlier result.
   private func requireAnyResult(of lists: [Requests]) async throws {
     let summary = await summary(naming: lists)
-    guard summary.ended > 0, summary.quarantined == summary.ended else { return }
+    guard summary.quarantined > 0 else { return }
+    let optionalResults = try store.jobs(labeled: optionalJobs).count { job in
+      if case .done = job?.state { true } else { false }
+    }
+    guard summary.quarantined + optionalResults >= summary.ended else { return }
     for list in lists {
       let quarantined = try store.quarantinedIndices(of: list.array)
       if !list.filter({ !quarantined.contains($0) }).isEmpty { return }

@@ -66,8 +66,11 @@ typedef struct {
   uint8_t *panels; // written by `ck_quantized_place`
 } ck_quantized;
 
+/// The integers of a matmul with one scale for each row of A and of W: see w8a8_matmul.h.
+typedef enum { CK_NO_INTEGERS, CK_W8A8, CK_W8A8_NARROW, CK_W16A16 } ck_integers;
+
 /// C (m, n) = op(A) · op(B), or += with `accumulate`, or + bias.
-typedef struct {
+typedef struct ck_matmul_args {
   size_t m, n, k;
   const float *a;
   const float *b;
@@ -76,8 +79,10 @@ typedef struct {
   size_t lda, ldb, ldc;
   bool transpose_a, transpose_b, accumulate;
   bool bf16;  // A and B are rounded to bf16; bf16_matmul.h defines the order of the sums
-  bool w8a8;  // `panels` were written by `ck_w8a8_place`; `bf16` is ignored
-  bool narrow;  // as it was passed to `ck_w8a8_place`
+  ck_integers integers;  // as `ck_w8a8_place` has written `panels`; `bf16` is then ignored
+  // With `integers`: an f32 product that is then added to C, with unpacked sides and A not
+  // transposed; NULL: none. It costs no further pass over C.
+  const struct ck_matmul_args *update;
   // op(B) as packed by `ck_pack`, used instead of `b`; NULL: not packed.
   const void *panels;
   // Quantised op(B), used instead of `b`; NULL: not quantised.
@@ -123,13 +128,13 @@ void ck_pack(ck_pool *pool, const ck_matmul_args *args, void *panels);
 /// Terms that a W8A8 matmul rotates together.
 enum { CK_W8A8_BLOCK = 64 };
 
-/// Bytes of the W8A8 panels of W (n, k). The caller aligns them to 64 bytes and fills them with
-/// zeros first.
-size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k);
+/// Bytes of the W8A8 or W16A16 panels of W (n, k). The caller aligns them to 64 bytes and fills
+/// them with zeros first.
+size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k, ck_integers integers);
 
 /// Quantizes a row of W into the panels. `values` has room for whole blocks, and is overwritten.
 void ck_w8a8_place(
-    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, bool narrow);
+    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, ck_integers integers);
 
 typedef enum {
   CK_ADD,          // out0 += in0

@@ -37,8 +37,14 @@ struct Decoder {
   init(_ model: Model, positions: Int, isPacked: Bool, compute: Compute, arena: Arena) {
     config = model.text
     precondition(isPacked || model.isTrainable, "an inference-only model cannot be trained")
-    let tensors = model.decoderTensors()
-    weights = isPacked ? tensors.packed(Packing(coded: model.coded, compute: compute)) : tensors
+    var tensors = model.decoderTensors()
+    let packing = Packing(coded: model.coded, compute: compute)
+    if isPacked, !model.frozen.isEmpty {
+      tensors.head.packed = PackedMatrix(
+        .w16a16, of: tensors.head.weight, outputs: tensors.head.outputs, in: packing.memory,
+        on: compute)
+    }
+    weights = isPacked ? tensors.packed(packing) : tensors
     adapters = model.adapterTensors()
     codedEmbedding = model.coded[weights.embeddingName]
     embeddingRows = model.embeddingRows
@@ -152,6 +158,7 @@ struct DecoderLayerState {
   let gate: FloatBuffer
   /// (T, intermediate).
   let up: FloatBuffer
+  let narrow: NarrowActivations
   /// Inputs of norms that only some architectures have; nil without them.
   /// `rawQuery`: (T, heads · headSize); `rawKey`: (T, keyValueHeads · headSize); the outputs of
   /// attention and feed-forward: (T, hiddenSize), before they are added to the residual.
@@ -191,6 +198,7 @@ extension Decoder {
     let attentionResidual = arena.floats(rows * columns)
     let gate = arena.floats(rows * config.intermediateSize)
     let up = arena.floats(rows * config.intermediateSize)
+    let narrow = NarrowActivations(rows: rows, rank: adapters?.rank ?? 0, in: arena)
     let rawQuery = layer.queryNorm.map { _ in arena.floats(query.count) }
     let rawKey = layer.keyNorm.map { _ in arena.floats(key.count) }
     let attentionOutput = layer.attentionOutputNorm.map { _ in arena.floats(x.count) }
@@ -198,25 +206,24 @@ extension Decoder {
     arena.scope {
       let normed = arena.floats(rows * columns)
       norm(x, layer.inputNorm, into: normed)
-      apply(.query, of: index, normed, into: rawQuery ?? query, rows: rows)
-      apply(.key, of: index, normed, into: rawKey ?? key, rows: rows)
-      apply(.value, of: index, normed, into: value, rows: rows)
+      apply(.query, of: index, normed, into: rawQuery ?? query, narrow)
+      apply(.key, of: index, normed, into: rawKey ?? key, narrow)
+      apply(.value, of: index, normed, into: value, narrow)
       optionalNorm(rawQuery, layer.queryNorm, into: query)
       optionalNorm(rawKey, layer.keyNorm, into: key)
       rotate(query, positions: pass.positions, rotary, on: compute)
       rotate(key, positions: pass.positions, rotary, on: compute)
       attend(attentionValues, query, key, value)
       apply(
-        .output, of: index, attentionValues, into: attentionOutput ?? attentionResidual, rows: rows)
+        .output, of: index, attentionValues, into: attentionOutput ?? attentionResidual, narrow)
       optionalNorm(attentionOutput, layer.attentionOutputNorm, into: attentionResidual)
       add(into: attentionResidual, x, on: compute)
       norm(attentionResidual, layer.feedForwardNorm, into: normed)
-      apply(.gate, of: index, normed, into: gate, rows: rows)
-      apply(.up, of: index, normed, into: up, rows: rows)
-      guard let result = feedForwardOutput ?? y else { return }
+      apply(.gate, of: index, normed, into: gate, narrow)
+      apply(.up, of: index, normed, into: up, narrow)
       let hidden = arena.floats(rows * config.intermediateSize)
       gated(into: hidden, gate: gate, up: up, self.gate, on: compute)
-      apply(.down, of: index, hidden, into: result, rows: rows)
+      apply(.down, of: index, hidden, into: feedForwardOutput ?? y, narrow)
       guard let y else { return }
       optionalNorm(feedForwardOutput, layer.feedForwardOutputNorm, into: y)
       add(into: y, attentionResidual, on: compute)
@@ -225,7 +232,8 @@ extension Decoder {
     return DecoderLayerState(
       input: x, query: query, key: key, value: value, attentionValues: attentionValues,
       attentionResidual: attentionResidual,
-      gate: gate, up: up, rawQuery: rawQuery, rawKey: rawKey, attentionOutput: attentionOutput,
+      gate: gate, up: up, narrow: narrow, rawQuery: rawQuery, rawKey: rawKey,
+      attentionOutput: attentionOutput,
       feedForwardOutput: feedForwardOutput)
   }
 
@@ -282,9 +290,18 @@ extension Decoder {
     let shape = attention(in: index).shape
     let state = forward(index, x, into: y, pass) { out, q, k, v in
       ComdKernels.attention(
-        into: out, logSumExp: logSumExp, q: q, k: k, v: v, layout, shape, on: compute)
+        into: out, logSumExp: logSumExp, q: q, k: inKeyRows(k, pass), v: inKeyRows(v, pass),
+        layout, shape, on: compute)
     }
     return (state, logSumExp)
+  }
+
+  /// Repeats the keys or values of shared tokens for each branch that has them, in the arena.
+  func inKeyRows(_ x: FloatBuffer, _ pass: DecoderRows) -> FloatBuffer {
+    guard let tokens = pass.keyTokens else { return x }
+    let repeated = arena.floats(tokens.count * shape.keyValueColumns)
+    gatherRows(into: repeated, x, ids: tokens, columns: shape.keyValueColumns)
+    return repeated
   }
 
   /// The final norm and the LM head: computes logits from the last layer's hidden states.

@@ -10,8 +10,22 @@ struct LayerGradient {
   var isTrained: Bool { tensors != nil || adapters != nil }
 }
 
-// LoRA matrices are narrow: one dimension is only `rank`. The gradient of the frozen base weight is
-// not computed.
+/// `s·X·Aᵀ` of each adapter of a layer, which the forward pass saves for the backward pass.
+struct NarrowActivations {
+  /// The number of tokens.
+  let rows: Int
+  private let parts: [FloatBuffer]
+
+  init(rows: Int, rank: Int, in arena: Arena) {
+    self.rows = rows
+    parts = rank == 0 ? [] : AdaptedLayer.allCases.map { _ in arena.floats(rows * rank) }
+  }
+
+  /// (tokens, rank).
+  subscript(target: AdaptedLayer) -> FloatBuffer {
+    parts[AdaptedLayer.allCases.prefix { $0 != target }.count]
+  }
+}
 
 extension Decoder {
   /// A linear layer of a block, with its adapter: `Y = X·Wᵀ + b + s·(X·Aᵀ)·Bᵀ`.
@@ -19,25 +33,25 @@ extension Decoder {
   /// - Parameters:
   ///   - index: the block.
   ///   - x: (tokens, in).
-  ///   - y: (tokens, out), overwritten.
+  ///   - y: (tokens, out), overwritten; nil: only `narrow` is needed.
+  ///   - narrow: the target's part is overwritten.
   func apply(
-    _ target: AdaptedLayer, of index: Int, _ x: FloatBuffer, into y: FloatBuffer, rows: Int
+    _ target: AdaptedLayer, of index: Int, _ x: FloatBuffer, into y: FloatBuffer?,
+    _ narrow: NarrowActivations
   ) {
-    weights.layers[index][target].apply(x, into: y, rows: rows, on: compute)
-    guard rows > 0, let adapters, let adapter = adapters.layers[index][target] else { return }
-    arena.scope {
-      let narrow = narrowed(x, by: adapter, adapters.scale, rows: rows)
-      let outputs = y.count / rows
-      matmul(
-        into: y, narrow, adapter.b,
-        MatMulShape(
-          m: rows, n: outputs, k: narrow.count / rows, transposeB: true, accumulate: true),
-        on: compute)
+    var update: LowRankProduct?
+    if let adapters, let adapter = adapters.layers[index][target] {
+      let own = narrow[target]
+      linear(into: own, x, weight: adapter.a, bias: nil, rows: narrow.rows, on: compute)
+      scale(own, by: adapters.scale, on: compute)
+      update = LowRankProduct(own, adapter.b, rank: adapters.rank, transposesRight: true)
     }
+    guard let y else { return }
+    weights.layers[index][target].apply(x, into: y, adding: update, rows: narrow.rows, on: compute)
   }
 
   /// The gradients of `apply`: `dX = dY·W + s·(dY·B)·A`, `dB += dYᵀ·(s·X·Aᵀ)`,
-  /// `dA += (s·dY·B)ᵀ·X`, and those of weight and bias.
+  /// `dA += (s·dY·B)ᵀ·X`, and those of weight and bias unless they are frozen.
   ///
   /// - Parameters:
   ///   - x: (tokens, in), the layer's input; read only if something is trained.
@@ -45,44 +59,34 @@ extension Decoder {
   ///   - dx: (tokens, in), overwritten, or added to with `accumulate`.
   func back(
     _ target: AdaptedLayer, of index: Int, _ x: FloatBuffer, dy: FloatBuffer, dx: FloatBuffer,
-    _ gradient: LayerGradient, rows: Int, accumulate: Bool = false
+    _ gradient: LayerGradient, _ narrow: NarrowActivations, accumulate: Bool = false
   ) {
-    let own = gradient.tensors?[target]
-    let layer = weights.layers[index][target]
-    if let transposed = layer.transposed {
-      let shape = MatMulShape(m: rows, n: transposed.n, k: transposed.k, accumulate: accumulate)
-      matmul(into: dx, dy, transposed, shape, on: compute)
-    } else {
+    let rows = narrow.rows
+    arena.scope {
+      var update: LowRankProduct?
+      if let adapters, let adapter = adapters.layers[index][target] {
+        let dAdapter = gradient.adapters?[target]
+        let dNarrow = arena.floats(rows * adapters.rank)
+        linearBackward(
+          dx: dNarrow, dWeight: dAdapter?.b, dBias: nil, dy: dy, narrow[target], weight: adapter.b,
+          rows: rows, on: compute)
+        scale(dNarrow, by: adapters.scale, on: compute)
+        linearBackward(
+          dx: nil, dWeight: dAdapter?.a, dBias: nil, dy: dNarrow, x, weight: adapter.a, rows: rows,
+          on: compute)
+        update = LowRankProduct(dNarrow, adapter.a, rank: adapters.rank, transposesRight: false)
+      }
+      let layer = weights.layers[index][target]
+      if let transposed = layer.transposed {
+        let shape = MatMulShape(m: rows, n: transposed.n, k: transposed.k, accumulate: accumulate)
+        return matmul(into: dx, dy, transposed, shape, adding: update, on: compute)
+      }
+      let own = gradient.tensors?[target]
       linearBackward(
         dx: dx, dWeight: own?.weight, dBias: own?.bias, dy: dy, x, weight: layer.weight,
         rows: rows, accumulateInput: accumulate, on: compute)
+      update?.add(to: dx, on: compute)
     }
-    guard rows > 0, let adapters, let adapter = adapters.layers[index][target] else { return }
-    let dAdapter = gradient.adapters?[target]
-    arena.scope {
-      // Only the gradient of B needs these values; without it they are not computed.
-      let narrow =
-        dAdapter.map { _ in narrowed(x, by: adapter, adapters.scale, rows: rows) }
-        ?? arena.floats(rows * (adapter.b.count / (dy.count / rows)))
-      let dNarrow = arena.floats(narrow.count)
-      linearBackward(
-        dx: dNarrow, dWeight: dAdapter?.b, dBias: nil, dy: dy, narrow, weight: adapter.b,
-        rows: rows, on: compute)
-      scale(dNarrow, by: adapters.scale, on: compute)
-      linearBackward(
-        dx: dx, dWeight: dAdapter?.a, dBias: nil, dy: dNarrow, x, weight: adapter.a, rows: rows,
-        accumulateInput: true, on: compute)
-    }
-  }
-
-  /// `s·X·Aᵀ`: (tokens, rank), in the arena.
-  private func narrowed(
-    _ x: FloatBuffer, by adapter: AdapterTensors<FloatBuffer>, _ factor: Float, rows: Int
-  ) -> FloatBuffer {
-    let narrow = arena.floats(rows * (adapter.a.count / (x.count / rows)))
-    linear(into: narrow, x, weight: adapter.a, bias: nil, rows: rows, on: compute)
-    scale(narrow, by: factor, on: compute)
-    return narrow
   }
 }
 

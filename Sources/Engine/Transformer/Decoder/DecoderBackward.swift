@@ -52,13 +52,13 @@ extension Decoder {
     let dOutput = furtherNormBackward(
       d, state.feedForwardOutput, layer.feedForwardOutputNorm,
       gradient.tensors?.feedForwardOutputNorm)
-    back(.down, of: index, hidden, dy: dOutput, dx: dHidden, gradient, rows: rows)
+    back(.down, of: index, hidden, dy: dOutput, dx: dHidden, gradient, state.narrow)
     let dGate = dHidden
     let dUp = hidden
     gatedBackward(
       dGate: dGate, dUp: dUp, dh: dHidden, gate: state.gate, up: state.up, gate, on: compute)
-    back(.gate, of: index, normed, dy: dGate, dx: dNormed, gradient, rows: rows)
-    back(.up, of: index, normed, dy: dUp, dx: dNormed, gradient, rows: rows, accumulate: true)
+    back(.gate, of: index, normed, dy: dGate, dx: dNormed, gradient, state.narrow)
+    back(.up, of: index, normed, dy: dUp, dx: dNormed, gradient, state.narrow, accumulate: true)
     rmsNormBackward(
       dx: d, dWeight: gradient.tensors?.feedForwardNorm, dy: dNormed, state.attentionResidual,
       weight: layer.feedForwardNorm, plus: normPlus, eps: epsilon, accumulateInput: true,
@@ -83,11 +83,19 @@ extension Decoder {
     let dOutput = furtherNormBackward(
       d, state.attentionOutput, layer.attentionOutputNorm, gradient.tensors?.attentionOutputNorm)
     back(
-      .output, of: index, state.attentionValues, dy: dOutput, dx: dAttended, gradient, rows: rows)
+      .output, of: index, state.attentionValues, dy: dOutput, dx: dAttended, gradient, state.narrow)
+    let (key, value) = (inKeyRows(state.key, pass), inKeyRows(state.value, pass))
+    let dRepeated = [dKey, dValue].map { pass.keyTokens == nil ? $0 : arena.floats(key.count) }
     ComdKernels.attentionBackward(
-      dq: dQuery, dk: dKey, dv: dValue, dOut: dAttended, out: state.attentionValues,
-      logSumExp: logSumExp, q: state.query, k: state.key, v: state.value, layout, shape,
-      on: compute)
+      dq: dQuery, dk: dRepeated[0], dv: dRepeated[1], dOut: dAttended, out: state.attentionValues,
+      logSumExp: logSumExp, q: state.query, k: key, v: value, layout, shape, on: compute)
+    if let tokens = pass.keyTokens {
+      for (sum, repeated) in zip([dKey, dValue], dRepeated) {
+        sum.fill(0)
+        scatterAddRows(
+          into: sum, repeated, ids: tokens, columns: shape.keyValueColumns, on: compute)
+      }
+    }
     rotate(dQuery, positions: pass.positions, rotary, inverse: true, on: compute)
     rotate(dKey, positions: pass.positions, rotary, inverse: true, on: compute)
     let dRawQuery = furtherNormBackward(
@@ -95,9 +103,11 @@ extension Decoder {
     let dRawKey = furtherNormBackward(
       dKey, state.rawKey, layer.keyNorm, gradient.tensors?.keyNorm)
     if gradient.isTrained { norm(state.input, layer.inputNorm, into: normed) }
-    back(.query, of: index, normed, dy: dRawQuery, dx: dNormed, gradient, rows: rows)
-    back(.key, of: index, normed, dy: dRawKey, dx: dNormed, gradient, rows: rows, accumulate: true)
-    back(.value, of: index, normed, dy: dValue, dx: dNormed, gradient, rows: rows, accumulate: true)
+    back(.query, of: index, normed, dy: dRawQuery, dx: dNormed, gradient, state.narrow)
+    back(
+      .key, of: index, normed, dy: dRawKey, dx: dNormed, gradient, state.narrow, accumulate: true)
+    back(
+      .value, of: index, normed, dy: dValue, dx: dNormed, gradient, state.narrow, accumulate: true)
     rmsNormBackward(
       dx: d, dWeight: gradient.tensors?.inputNorm, dy: dNormed, state.input,
       weight: layer.inputNorm, plus: normPlus, eps: epsilon, accumulateInput: true, on: compute)

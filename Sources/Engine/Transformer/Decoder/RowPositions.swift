@@ -56,6 +56,8 @@ struct DecoderRows {
   var rotary: RotaryTable?
   /// (T, hiddenSize) each: the n-th is added to the output of layer n.
   var additions: [FloatBuffer]
+  /// The token of each row of keys in the attention layout; nil if no branch has shared rows.
+  var keyTokens: [Int32]?
 
   var count: Int { positions.count }
 }

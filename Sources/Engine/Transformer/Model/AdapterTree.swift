@@ -36,6 +36,7 @@ struct AdapterTensors<Tensor> {
 
 /// All adapters of a decoder, named as `peft` names them; see `TakeTensor`.
 struct DecoderAdapters<Tensor> {
+  let rank: Int
   let scale: Float
   /// The adapters of each block.
   let layers: [[AdaptedLayer: AdapterTensors<Tensor>]]
@@ -44,6 +45,7 @@ struct DecoderAdapters<Tensor> {
     _ names: TensorPrefixes, _ config: DecoderConfig, _ shape: LoRAConfig,
     _ take: TakeTensor<Tensor>
   ) {
+    rank = shape.rank
     scale = shape.scale
     layers = (0..<config.layerCount).map { layer in
       var adapters: [AdaptedLayer: AdapterTensors<Tensor>] = [:]

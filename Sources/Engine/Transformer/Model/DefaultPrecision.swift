@@ -18,6 +18,14 @@ extension ModelOutline {
     if layout.count < Self.lowPrecisionParametersMin || isQuantized { return .f32 }
     return instructionSet.fastestPrecision(allows8Bit: allows8Bit)
   }
+
+  /// The same for training, if the language model's own weights are frozen.
+  public func defaultPrecisionForAdapters(on instructionSet: InstructionSet) -> Precision {
+    let gainsFromIntegers = defaultPrecision(allows8Bit: true, on: instructionSet) == .w8a8
+    // On arm64, 16-bit integers are no faster than floats.
+    return gainsFromIntegers && instructionSet != .neonDotProduct
+      ? .w16a16 : defaultPrecision(allows8Bit: false, on: instructionSet)
+  }
 }
 
 extension InstructionSet {
@@ -42,8 +50,14 @@ public func fastestPrecision(allows8Bit: Bool) -> Precision {
 /// `ModelOutline.defaultPrecision` of a model on this machine; f32 with the OpenBLAS backend, and
 /// for unreadable files, which are reported when the model is loaded. Reads no weights.
 public func defaultPrecision(ofModel path: String, allows8Bit: Bool) -> Precision {
-  guard (try? Compute())?.canReadQuantized == true, let outline = try? ModelOutline(path) else {
-    return .f32
-  }
-  return outline.defaultPrecision(allows8Bit: allows8Bit, on: .best)
+  quantizableOutline(path)?.defaultPrecision(allows8Bit: allows8Bit, on: .best) ?? .f32
+}
+
+/// The same for `ModelOutline.defaultPrecisionForAdapters`.
+public func defaultPrecisionForAdapters(ofModel path: String) -> Precision {
+  quantizableOutline(path)?.defaultPrecisionForAdapters(on: .best) ?? .f32
+}
+
+private func quantizableOutline(_ path: String) -> ModelOutline? {
+  (try? Compute())?.canReadQuantized == true ? try? ModelOutline(path) : nil
 }

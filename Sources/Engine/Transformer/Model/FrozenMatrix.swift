@@ -1,11 +1,11 @@
 import ComdFormats
 import ComdKernels
 
-/// A frozen weight of a decoder layer, W (out, in), for training in W8A8.
+/// A frozen weight of a decoder layer, W (out, in), for training in integers.
 ///
-/// A W8A8 matrix is rotated along its sums and scaled across them. The forward pass sums over the
-/// inputs and the backward pass over the outputs, so each has its own copy. Together they take
-/// 2 bytes for each parameter.
+/// Such a matrix has one scale for each sum. The forward pass sums over the inputs and the backward
+/// pass over the outputs, so each has its own copy. Rounding matters far more in the forward pass,
+/// so the backward pass has 8 bits even if that has 16.
 /// - Source: Wortsman et al. 2023 (SwitchBack), arXiv:2304.13013, for 8 bits in both passes.
 struct FrozenMatrix: Sendable {
   /// For `Y = X·Wᵀ`.
@@ -17,25 +17,33 @@ struct FrozenMatrix: Sendable {
   /// The exact weights, which stay in their file until the model is saved.
   private let original: TensorRows
 
-  init(_ original: TensorRows, in memory: Arena, on compute: Compute) {
+  /// - Parameter integers: of the forward pass.
+  init(_ original: TensorRows, _ integers: IntegerScheme, in memory: Arena, on compute: Compute) {
     let outputs = original.count
     let inputs = original.columns
+    let weight = Self.read(original)
     self.original = original
-    forward = PackedMatrix(w8a8: (outputs, inputs), in: memory, on: compute)
-    backward = PackedMatrix(w8a8: (inputs, outputs), isNarrow: true, in: memory, on: compute)
-    let weight = readOriginal()
-    for row in 0..<outputs {
-      forward.quantizeRow(row, weight.rows(row..<row + 1, of: inputs).array, on: compute)
-    }
-    var column = [Float](repeating: 0, count: outputs)
-    for input in 0..<inputs {
-      for row in 0..<outputs { column[row] = weight[row * inputs + input] }
-      backward.quantizeRow(input, column, on: compute)
+    forward = PackedMatrix(integers, of: weight, outputs: outputs, in: memory, on: compute)
+    backward = PackedMatrix(.narrowW8A8, outputs: inputs, inputs: outputs, in: memory, on: compute)
+    // The columns of one cache line are read together.
+    let columns = FloatBuffer(uninitialized: 16 * outputs)
+    for first in stride(from: 0, to: inputs, by: 16) {
+      let count = min(16, inputs - first)
+      for row in 0..<outputs {
+        for index in 0..<count {
+          columns[index * outputs + row] = weight[row * inputs + first + index]
+        }
+      }
+      for (index, column) in columns.split(into: 16).prefix(count).enumerated() {
+        backward.quantizeRow(first + index, column.array, on: compute)
+      }
     }
   }
 
   /// The exact weights, (out, in), in new memory.
-  func readOriginal() -> FloatBuffer {
+  func readOriginal() -> FloatBuffer { Self.read(original) }
+
+  private static func read(_ original: TensorRows) -> FloatBuffer {
     defer { original.release() }
     let weight = FloatBuffer(uninitialized: original.count * original.columns)
     for (row, values) in weight.split(into: original.count).enumerated() {
@@ -45,22 +53,22 @@ struct FrozenMatrix: Sendable {
   }
 
   /// The bytes that both copies of a weight of this shape take.
-  static func bytes(shape: [Int], on compute: Compute) -> Int {
-    PackedMatrix.bytes(w8a8: (shape[0], shape[1]), on: compute)
-      + PackedMatrix.bytes(w8a8: (shape[1], shape[0]), on: compute)
+  static func bytes(shape: [Int], _ integers: IntegerScheme, on compute: Compute) -> Int {
+    integers.bytes(outputs: shape[0], inputs: shape[1], on: compute)
+      + IntegerScheme.narrowW8A8.bytes(outputs: shape[1], inputs: shape[0], on: compute)
   }
 }
 
 extension ParameterLayout {
-  /// The weights that training in W8A8 keeps as a `FrozenMatrix`; none if the backend cannot
+  /// The weights that training in integers keeps as a `FrozenMatrix`; none if the backend cannot
   /// multiply them.
   ///
-  /// The LM head is not among them. It runs only on the tokens of the loss, and its gradient sums
-  /// over the vocabulary, where one scale would round small probabilities to 0.
+  /// The LM head is not among them. Its gradient sums over the vocabulary, where one scale would
+  /// round small probabilities to 0.
   func frozenMatrices(on compute: Compute) -> [Parameter] {
     guard compute.canReadQuantized else { return [] }
     return parameters.filter {
-      $0.isAdaptable && $0.shape.allSatisfy(PackedMatrix.w8a8Inputs.contains)
+      $0.isAdaptable && $0.shape.allSatisfy(IntegerScheme.inputs.contains)
     }
   }
 }

@@ -9,8 +9,8 @@ public struct ModelOutline: Sendable {
   public let imageProcessor: ImageProcessor?
   /// Matrices that are kept quantised, by name.
   private var coded: [String: QuantizedLayout]
-  /// The names of the matrices that are kept in W8A8 instead.
-  private var w8a8: Set<String> = []
+  /// The matrices that are kept in W8A8 or W16A16 instead, by name.
+  private var integers: [String: IntegerScheme] = [:]
   private var matmulFormat = FloatFormat.f32
   let layout: ParameterLayout
 
@@ -37,7 +37,7 @@ public struct ModelOutline: Sendable {
     _ parameter: ParameterLayout.Parameter, stored: QuantizationFormat?, _ precision: Precision
   ) {
     coded[parameter.name] = parameter.codes(stored, precision)
-    if parameter.isW8A8(stored, precision, config) { w8a8.insert(parameter.name) }
+    integers[parameter.name] = parameter.integers(stored, precision, config)
   }
 
   /// - Parameter config: any model, also a standalone vision encoder.
@@ -127,12 +127,15 @@ extension ParameterLayout.Parameter {
     return shape[1] % layout.group == 0 ? layout : nil
   }
 
-  /// Whether the kernels keep this matrix in W8A8, which takes precedence over `codes`. Rows of an
-  /// embedding must stay readable.
-  func isW8A8(_ stored: QuantizationFormat?, _ precision: Precision, _ config: ModelConfig) -> Bool
+  /// The integers in which the kernels keep this matrix, which take precedence over `codes`. Rows
+  /// of an embedding must stay readable.
+  func integers(_ stored: QuantizationFormat?, _ precision: Precision, _ config: ModelConfig)
+    -> IntegerScheme?
   {
-    precision == .w8a8 && stored == nil && shape.count == 2 && isPacked(config)
-      && !name.hasSuffix("embed_tokens.weight") && PackedMatrix.w8a8Inputs ~= shape[1]
+    let isPossible =
+      stored == nil && shape.count == 2 && isPacked(config)
+      && !name.hasSuffix("embed_tokens.weight") && IntegerScheme.inputs ~= shape[1]
+    return isPossible ? precision.integers : nil
   }
 }
 
@@ -193,9 +196,9 @@ extension ModelOutline {
       let count = parameter.range.count
       guard parameter.part != .unused else { return bytes }
       if compute.canReadQuantized && parameter.isLookedUp(config) { return bytes }
-      if compute.canReadQuantized && w8a8.contains(parameter.name) {
+      if compute.canReadQuantized, let integers = integers[parameter.name] {
         return bytes
-          + PackedMatrix.bytes(w8a8: (parameter.shape[0], parameter.shape[1]), on: compute)
+          + integers.bytes(outputs: parameter.shape[0], inputs: parameter.shape[1], on: compute)
       }
       let codes = coded[parameter.name]
       guard codes != nil || parameter.isPacked(config) else { return bytes + 4 * count }
@@ -309,7 +312,7 @@ extension ModelOutline {
 /// The memory that a `Trainer` needs, in bytes. Gradients and the optimizer's state come on top;
 /// they depend on the number of workers.
 public struct TrainingMemory: Hashable, Sendable {
-  /// All weights: in f32, or as two copies in W8A8.
+  /// All weights: in f32, or as two copies in integers.
   public var weights: Int
   /// The part of `weights` that is trained.
   public var trainedWeights: Int
@@ -327,15 +330,20 @@ extension ModelOutline {
   ///   - rows: tokens and image features of one pass; without a decoder, the tower's tokens.
   ///   - gradientCheckpointing: as `Trainer.gradientCheckpointing`.
   ///   - adapters: the LoRA adapters to train.
-  ///   - precision: with `w8a8`, the layers of a frozen decoder are quantized.
+  ///   - precision: with `w8a8` or `w16a16`, the layers of a frozen decoder are quantized.
   ///   - compute: where it is trained.
   public func trainingMemory(
     _ trained: Trainable, rows: Int, gradientCheckpointing: Bool = false,
     adapters: LoRAConfig? = nil, precision: Precision = .f32, on compute: Compute
   ) -> TrainingMemory {
-    let isW8A8 = precision == .w8a8 && (adapters != nil || !trained.includesLanguage)
-    let frozen = isW8A8 ? layout.frozenMatrices(on: compute) : []
-    let frozenBytes = frozen.reduce(0) { $0 + FrozenMatrix.bytes(shape: $1.shape, on: compute) }
+    var frozen: [ParameterLayout.Parameter] = []
+    var frozenBytes = 0
+    if let integers = precision.integers, adapters != nil || !trained.includesLanguage {
+      frozen = layout.frozenMatrices(on: compute)
+      frozenBytes = frozen.reduce(0) {
+        $0 + FrozenMatrix.bytes(shape: $1.shape, integers, on: compute)
+      }
+    }
     let layout = ParameterLayout(config, adapters: adapters, omitting: Set(frozen.map(\.name)))
     let range = layout.range(of: trained)
     let parts = GradientParts(layout, trained: range, layers: text.layerCount)
@@ -343,7 +351,9 @@ extension ModelOutline {
     let perImage = vlm == nil ? towerRows : plannedImageTokens
     let images = (rows + perImage - 1) / max(1, perImage)
     let floats =
-      decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
+      decoderFloats(
+        rows: rows, rank: adapters?.rank ?? 0, keeps: keeps,
+        gradientCheckpointing: gradientCheckpointing)
       + towerFloats(images: images, keepsLayers: trained.includesVision)
     return TrainingMemory(
       weights: 4 * layout.count + frozenBytes, trainedWeights: 4 * range.count,
@@ -370,14 +380,18 @@ extension ModelOutline {
 
   /// Floats in the arena when the decoder is trained on `rows` tokens.
   ///
-  /// - Parameter keeps: whether there is a backward pass through the layers.
-  private func decoderFloats(rows: Int, keeps: Bool, gradientCheckpointing: Bool) -> Int {
+  /// - Parameters:
+  ///   - rank: of the adapters; 0 without any.
+  ///   - keeps: whether there is a backward pass through the layers.
+  private func decoderFloats(rows: Int, rank: Int, keeps: Bool, gradientCheckpointing: Bool) -> Int
+  {
     guard let text = config.decoder else { return 0 }
     let columns = text.hiddenSize
     let inner = text.intermediateSize
     let queries = text.headCount * text.headSize
     let keys = text.keyValueHeadCount * text.headSize
     var state = columns + 2 * queries + 2 * keys + 2 * inner + text.headCount
+    state += AdaptedLayer.allCases.count * rank
     var backward = 4 * columns + 2 * queries + 2 * keys + 2 * inner
     if text.traits.normsQueriesAndKeys {
       state += queries + keys

@@ -19,7 +19,7 @@ public struct Model: Sendable {
   /// Matrices in the kernels' format, by name: packed or quantized. A model that has any is
   /// inference-only; it cannot be trained, sliced or saved.
   private(set) var coded: [String: PackedMatrix] = [:]
-  /// The matrices of the decoder's layers, by name, if the model is loaded for training in W8A8.
+  /// The matrices of the decoder's layers, by name, if the model is loaded to train in integers.
   private(set) var frozen: [String: FrozenMatrix] = [:]
   /// The embedding, if an inference-only model leaves it in its file.
   private(set) var embeddingRows: TensorRows?

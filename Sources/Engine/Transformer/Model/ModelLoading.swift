@@ -27,16 +27,17 @@ extension Model {
   ///   - seed: for initializing the adapters.
   ///   - frozenTower: for inference, the vision tower gives the same outputs as in a model that is
   ///     loaded for it; its weights must not be trained.
-  ///   - w8a8Decoder: where the model will be trained, if the matrices of the decoder's layers are
-  ///     to be multiplied in W8A8, forward and backward. They then must not be trained, and take
-  ///     half the memory of f32. Saving reads their exact values from the model's files again.
+  ///   - frozenDecoder: the precision of the decoder's layers, and where they will run. Their
+  ///     matrices must not be trained. If the precision has integers, they are kept only as those,
+  ///     and saving reads their exact values from the model's files again.
   /// - Throws: as `load(_:for:)`.
   public static func load(
     _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil,
-    frozenTower: ModelPurpose = .anything, w8a8Decoder: Compute? = nil
+    frozenTower: ModelPurpose = .anything,
+    frozenDecoder: (precision: Precision, compute: Compute)? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
-    let frozen = try readFrozen(files, on: w8a8Decoder)
+    let frozen = try readFrozen(files, frozenDecoder)
     let layout = ParameterLayout(files.config, adapters: adapters, omitting: Set(frozen.keys))
     var model = Model(
       config: files.config, adapters: adapters, layout: layout,
@@ -98,17 +99,17 @@ private func readParameters(
   return parameters
 }
 
-/// Quantizes the matrices of the decoder's layers, one at a time; none without a `compute`.
+/// Quantizes the matrices of the decoder's layers, one at a time; none without integers.
 private func readFrozen(
-  _ files: ModelFiles, on compute: Compute?
+  _ files: ModelFiles, _ decoder: (precision: Precision, compute: Compute)?
 ) throws(FormatError) -> [String: FrozenMatrix] {
-  guard let compute else { return [:] }
+  guard let (precision, compute) = decoder, let integers = precision.integers else { return [:] }
   var frozen: [String: FrozenMatrix] = [:]
   let memory = Arena()
   for parameter in ParameterLayout(files.config).frozenMatrices(on: compute) {
     let rows = try files.tensors.rows(
       parameter.name, shape: (parameter.shape[0], parameter.shape[1]))
-    frozen[parameter.name] = FrozenMatrix(rows, in: memory, on: compute)
+    frozen[parameter.name] = FrozenMatrix(rows, integers, in: memory, on: compute)
   }
   return frozen
 }
@@ -143,10 +144,11 @@ extension TensorStore {
   ) throws(FormatError) -> PackedMatrix? {
     try require(parameter.name, shape: parameter.shape)
     let stored = try encoding(of: parameter.name).quantization
-    if parameter.isW8A8(stored, precision, config) {
+    if let integers = parameter.integers(stored, precision, config) {
       // A classifier's heads are fitted to the encoder as it is quantized.
       let matrix = PackedMatrix(
-        w8a8: (parameter.shape[0], parameter.shape[1]), isNarrow: config.classifier != nil,
+        integers == .w8a8 && config.classifier != nil ? .narrowW8A8 : integers,
+        outputs: parameter.shape[0], inputs: parameter.shape[1],
         in: memory, on: compute)
       try readRows(parameter.name, shape: parameter.shape) { row, values in
         matrix.quantizeRow(row, values, on: compute)

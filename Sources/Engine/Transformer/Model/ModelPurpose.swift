@@ -18,9 +18,17 @@ public enum ModelPurpose: Sendable {
 }
 
 extension Precision {
+  var integers: IntegerScheme? {
+    switch self {
+    case .f32, .bf16, .int8: nil
+    case .w8a8: .w8a8
+    case .w16a16: .w16a16
+    }
+  }
+
   var activations: QuantizedLayout.Activations {
     switch self {
-    case .f32, .bf16: .f32
+    case .f32, .bf16, .w16a16: .f32
     case .int8, .w8a8: .int8
     }
   }
@@ -28,7 +36,7 @@ extension Precision {
   /// For matrices that are not quantised, and for the KV cache.
   var matmulFormat: FloatFormat {
     switch self {
-    case .f32: .f32
+    case .f32, .w16a16: .f32
     case .bf16, .int8, .w8a8: .bf16
     }
   }
@@ -36,7 +44,7 @@ extension Precision {
   /// How to quantise a matrix that the file has as floats; nil: not at all.
   var quantization: QuantizationFormat? {
     switch self {
-    case .f32, .bf16: nil
+    case .f32, .bf16, .w16a16: nil
     case .int8, .w8a8: QuantizationFormat(bits: 8, block: 32, hasOffsets: false, scales: .f32)
     }
   }

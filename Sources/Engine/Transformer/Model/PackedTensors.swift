@@ -9,8 +9,13 @@ extension LinearTensors<FloatBuffer> {
   /// - Parameters:
   ///   - x: (tokens, in).
   ///   - y: (tokens, out), overwritten.
-  func apply(_ x: FloatBuffer, into y: FloatBuffer, rows: Int, on compute: Compute) {
-    linear(into: y, x, weight: weight, packed: packed, bias: bias, rows: rows, on: compute)
+  func apply(
+    _ x: FloatBuffer, into y: FloatBuffer, adding update: LowRankProduct? = nil, rows: Int,
+    on compute: Compute
+  ) {
+    linear(
+      into: y, x, weight: weight, packed: packed, bias: bias, adding: update, rows: rows,
+      on: compute)
   }
 
   fileprivate mutating func pack(_ packing: Packing) {

@@ -10,6 +10,7 @@ struct PackedSamples {
   var positions = RowPositions()
   var sequences: [AttentionLayout.Sequence] = []
   var targets: [LossTarget] = []
+  private var tokensOfKeys: [Int32] = []
 
   /// Consecutive features of an image, or a newline between them.
   struct FeatureRun {
@@ -31,43 +32,67 @@ struct PackedSamples {
     return layout
   }
 
+  /// As `DecoderRows.keyTokens`.
+  var keyTokens: [Int32]? { tokensOfKeys.count > tokens.count ? tokensOfKeys : nil }
+
   /// Adds the tokens of a sample.
   ///
-  /// - Parameter images: the sample's.
-  mutating func append(_ sample: TrainingInput, _ images: [PlacedImage]) {
+  /// - Parameters:
+  ///   - images: the sample's.
+  ///   - isForLoss: leaves out what the loss does not need. Branches that begin with the same tokens
+  ///     share them, and a branch ends with the position that predicts its last trained token.
+  mutating func append(_ sample: TrainingInput, _ images: [PlacedImage], isForLoss: Bool) {
     let start = tokens.count
     positions.next = 0
-    append(sample.prefix, before: nil, images)
+    var last: Int?
+    for segment in sample.prefix { last = append(segment, after: last, images) }
+    tokensOfKeys += Int32(start)..<Int32(tokens.count)
     let afterPrefix = positions.next
-    let prefix = tokens.count - start
-    let last = prefix > 0 ? tokens.count - 1 : nil
-    var branches: [Int] = []
+    var sequence = AttentionLayout.Sequence(prefix: tokens.count - start)
+    var tree = TokenRows()
     for branch in sample.branches {
-      let begin = tokens.count
       positions.next = afterPrefix
-      append(branch, before: last, images)
-      branches.append(tokens.count - begin)
+      let needed = isForLoss ? branch.prefix(branch.neededCount) : branch[...]
+      let shared = isForLoss ? tree.rows(beginning: needed) : []
+      let begin = tokens.count
+      var previous = last
+      for (segment, row) in zip(needed, shared) {
+        noteTarget(segment, after: previous)
+        positions.next += 1
+        previous = Int(row)
+      }
+      for segment in needed.dropFirst(shared.count) {
+        previous = append(segment, after: previous, images)
+      }
+      if needed.count < branch.count { noteTarget(branch[needed.count], after: previous) }
+      guard tokens.count > begin else { continue }
+      let rows = shared + (Int32(begin)..<Int32(tokens.count))
+      tree.insert(needed, at: rows)
+      tokensOfKeys += rows
+      sequence.branches.append(tokens.count - begin)
+      sequence.shared.append(shared.count)
     }
-    sequences.append(AttentionLayout.Sequence(prefix: prefix, branches: branches))
+    sequences.append(sequence)
   }
 
-  /// - Parameter before: the position that predicts the first segment.
+  /// - Parameter previous: the position that predicts the segment.
+  /// - Returns: its last position.
   private mutating func append(
-    _ segments: [TrainingSegment], before: Int?, _ images: [PlacedImage]
-  ) {
-    var predicting = before
-    for segment in segments {
-      switch segment.segment {
-      case .token(let token):
-        if segment.trained, let predicting {
-          targets.append(LossTarget(row: Int32(predicting), token: token))
-        }
-        tokens.append(token)
-        positions.appendToken()
-      case .image(let index): append(images[index])
-      }
-      predicting = tokens.count - 1
+    _ segment: TrainingSegment, after previous: Int?, _ images: [PlacedImage]
+  ) -> Int {
+    noteTarget(segment, after: previous)
+    switch segment.segment {
+    case .token(let token):
+      tokens.append(token)
+      positions.appendToken()
+    case .image(let index): append(images[index])
     }
+    return tokens.count - 1
+  }
+
+  private mutating func noteTarget(_ segment: TrainingSegment, after previous: Int?) {
+    guard segment.trained, let token = segment.token, let previous else { return }
+    targets.append(LossTarget(row: Int32(previous), token: token))
   }
 
   mutating func append(_ image: PlacedImage) {
@@ -116,6 +141,52 @@ struct PackedSamples {
         if let source { body(x.rows(run.row..<run.row + run.count, of: columns), source) }
       }
     }
+  }
+}
+
+/// The positions of the tokens with which a sample's branches begin, up to their first image.
+private struct TokenRows {
+  private struct Step: Hashable {
+    /// The position before the token; nil at the start of a branch.
+    var previous: Int32?
+    var token: Int32
+  }
+
+  private var rows: [Step: Int32] = [:]
+
+  /// The positions of the longest start of a branch that is known.
+  func rows(beginning branch: ArraySlice<TrainingSegment>) -> [Int32] {
+    var found: [Int32] = []
+    for segment in branch {
+      guard let token = segment.token, let row = rows[Step(previous: found.last, token: token)]
+      else { break }
+      found.append(row)
+    }
+    return found
+  }
+
+  mutating func insert(_ branch: ArraySlice<TrainingSegment>, at positions: [Int32]) {
+    var previous: Int32?
+    for (segment, row) in zip(branch, positions) {
+      guard let token = segment.token else { return }
+      rows[Step(previous: previous, token: token)] = row
+      previous = row
+    }
+  }
+}
+
+extension TrainingSegment {
+  /// Nil for an image.
+  fileprivate var token: Int32? {
+    if case .token(let token) = segment { token } else { nil }
+  }
+}
+
+extension [TrainingSegment] {
+  /// The segments before the last trained token, but at least one, and all images.
+  fileprivate var neededCount: Int {
+    let last = lastIndex { $0.trained || $0.token == nil }
+    return Swift.max(1, last.map { self[$0].token == nil ? $0 + 1 : $0 } ?? 0)
   }
 }
 

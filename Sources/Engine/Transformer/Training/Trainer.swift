@@ -42,7 +42,7 @@ public final class Trainer {
     precondition(rowsPerPass > 0, "a pass has at least one row, not \(rowsPerPass)")
     precondition(
       model.frozen.isEmpty || !model.layout.isTrained(.language, under: trained),
-      "weights in W8A8 cannot be trained")
+      "quantized weights cannot be trained")
     let compute = compute.with(matmul: model.matmulFormat)
     self.model = model
     self.trained = trained
@@ -124,7 +124,7 @@ public final class Trainer {
   /// - Returns: (tokens, vocabulary), newly allocated.
   public func logits(of sample: TrainingInput) throws -> FloatBuffer {
     var result = FloatBuffer(zeros: 0)
-    _ = try forEachPass([sample], passes([sample])) { pass, _ in
+    _ = try forEachPass([sample], passes([sample]), isForLoss: false) { pass, _ in
       let (x, rows) = embed(pass)
       decoder.forward(x, pass.packed.layout, rows)
       result = FloatBuffer(zeros: pass.packed.tokens.count * model.text.vocabularySize)
@@ -154,9 +154,12 @@ extension Trainer {
     var vision: VisionState?
   }
 
-  /// - Parameter body: receives a pass and the sum of earlier passes; returns the pass's loss.
+  /// - Parameters:
+  ///   - isForLoss: see `PackedSamples.append`.
+  ///   - body: receives a pass and the sum of earlier passes; returns the pass's loss.
   private func forEachPass(
-    _ samples: [TrainingInput], _ passes: [Range<Int>], _ body: (Pass, LossSum) -> Double
+    _ samples: [TrainingInput], _ passes: [Range<Int>], isForLoss: Bool = true,
+    _ body: (Pass, LossSum) -> Double
   ) throws -> LossSum {
     var sum = LossSum(loss: 0, tokens: 0)
     for range in passes {
@@ -168,7 +171,7 @@ extension Trainer {
         try checkLength(sample, rowsPerImage: images.map(\.layout.rows))
         return images
       }
-      var pass = pack(samples[range], seen)
+      var pass = pack(samples[range], seen, isForLoss: isForLoss)
       pass.isLast = range.upperBound == samples.count
       sum.loss += body(pass, sum)
       sum.tokens += pass.packed.targets.count
@@ -210,7 +213,9 @@ extension Trainer {
     }
   }
 
-  private func pack(_ samples: ArraySlice<TrainingInput>, _ seen: [[PreparedImage]]) -> Pass {
+  private func pack(
+    _ samples: ArraySlice<TrainingInput>, _ seen: [[PreparedImage]], isForLoss: Bool
+  ) -> Pass {
     var pass = Pass(firstSample: samples.startIndex)
     var feature = 0
     for (sample, images) in zip(samples, seen) {
@@ -219,7 +224,7 @@ extension Trainer {
         return PackedSamples.PlacedImage(
           features: feature..<feature + image.layout.features, layout: image.layout)
       }
-      pass.packed.append(sample, placed)
+      pass.packed.append(sample, placed, isForLoss: isForLoss)
       pass.featureRanges.append(placed.map(\.features))
     }
     guard let tower, let projector, feature > 0 else { return pass }
@@ -287,7 +292,9 @@ extension Trainer {
       arena.floats(pass.packed.tokens.count * decoder.columns)
     }
     pass.packed.embed(into: levels, projected: pass.projected, decoder, projector)
-    return (levels[0], decoder.rows(at: pass.packed.positions, embedded: levels))
+    var rows = decoder.rows(at: pass.packed.positions, embedded: levels)
+    rows.keyTokens = pass.packed.keyTokens
+    return (levels[0], rows)
   }
 
   /// - Parameter finished: called with each layer whose gradient is complete, and the pass's loss.

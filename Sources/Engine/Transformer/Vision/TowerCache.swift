@@ -62,7 +62,7 @@ extension VisionTower {
     let output = arena.floats(outputs.levels * counts.reduce(0, +))
     let matrices = weights.layers.flatMap { $0.queryKeyValue + [$0.output, $0.first, $0.second] }
     let blocks = matrices.compactMap { $0.packed?.activations }.first.map { "\($0)" } ?? "floats"
-    let scheme = matrices.contains { $0.packed?.isW8A8 == true } ? "w8a8" : blocks
+    let scheme = matrices.compactMap { $0.packed?.integers }.first?.rawValue ?? blocks
     let tower = "\(cached.identity) \(compute.matmulFormat) \(scheme)"
     var start = 0
     for (index, count) in counts.enumerated() {

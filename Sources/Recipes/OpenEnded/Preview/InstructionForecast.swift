@@ -39,10 +39,8 @@ struct InstructionForecast {
     pools.refresh(withNumbered: first)
     var lists = plan.firstPoolLists(settings.method, pools)
     // Long answers need the judge, and a teacher that writes conversations can usually be one.
-    if let requests = plan.requests, plan.writesConversations == true, !plan.validation.isEmpty,
-      settings.method.scores != .agreement
-    {
-      let reserved = VerdictJudge.reserveMax(of: requests, settings.method)
+    if plan.writesConversations == true, !plan.validation.isEmpty {
+      let reserved = VerdictJudge.reserveMax(of: plan, settings.method)
       if reserved >= VerdictJudge.requestsForRelativeScore {
         lists = lists.within(
           plan.listRequests(besides: reserved, settings.method), unansweredFraction: 0)
@@ -333,7 +331,8 @@ struct InstructionForecast {
       phases += [
         PhaseForecast(
           .fineTuning(iteration),
-          coreSeconds: seconds(new: replayed > 0 ? 0 : unencoded, trained: trained + replayed)),
+          coreSeconds: seconds(new: replayed > 0 ? 0 : unencoded, trained: trained + replayed),
+          workersMax: settings.fineTuning(samples: (trained + replayed) / perImage).workersMax),
         PhaseForecast(
           .evaluating(iteration),
           coreSeconds: seconds(answered: 3 * questions + MatchedImages.matchesMax * validationCount)

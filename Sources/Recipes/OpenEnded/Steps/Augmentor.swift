@@ -2,6 +2,7 @@ import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdMessages
 import ComdOpenEndedRules
+import ComdPlatform
 import ComdSettings
 import ComdSharedRules
 import ComdSharedSteps
@@ -14,6 +15,8 @@ struct Augmentor {
   private let plan: InstructionPlan
   private let examples: UserExamples
   private let allowance: IterationAllowance
+  private let teacher: InstructionTeacher
+  private let overlap: Overlap
   /// Both pools, before the run has written any instruction.
   private let imported: Pools
 
@@ -26,6 +29,8 @@ struct Augmentor {
     plan = data.plan
     examples = data.plan.userExamples
     allowance = data.allowance
+    teacher = InstructionTeacher(run, inputs, data: data)
+    overlap = Overlap(run, inputs, plan: data.plan)
     imported = data.importedPools
   }
 
@@ -59,10 +64,16 @@ struct Augmentor {
   func completeFirstInstructions() async throws {
     guard plan.completesFirstInstructions else { return }
     let _: [EvaluationQuestion] = try await run.phase(.augmenting(0)) {
+      try await overlap.prefetchValidationAnswers()
+      try await overlap.encode(
+        plan.validation.flatMap(\.images) + plan.validationImages + imported.cache.flatMap(\.images)
+      )
       let followUps = try await FollowUps(run, inputs, examples).askForValidation(
         after: plan.newValidation)
       let lists = plan.firstPoolLists(method, imported)
-      if try await testLists(among: lists, imported, iteration: 0)?.isPassed != true {
+      if try await testLists(among: lists, imported, iteration: 0)?.isPassed == true {
+        try await prefetchFirstPool(lists, reserved: VerdictJudge.reserveMax(of: plan, method))
+      } else {
         // The plan has counted on lists for the user's own questions.
         let settings = inputs.settings
         let open = plan.unanswered(imported.cache)
@@ -91,13 +102,29 @@ struct Augmentor {
       trial.isPassed
     {
       try await run.phase(.answering(0)) {
-        let limit = try plan.listRequests(besides: run.store.verdictReserve().requests, method)
+        let reserved = try run.store.verdictReserve().requests
+        let limit = plan.listRequests(besides: reserved, method)
+        try await prefetchFirstPool(lists, reserved: reserved)
+        let sent = lists.within(limit, unansweredFraction: trial.unansweredFraction)
+        try await overlap.encode(imported.cache.flatMap(\.images) + sent.flatMap(\.images))
         try await writeWithAnswers(lists, after: trial, to: imported, limit: limit, iteration: 0)
       }
     }
     var pools = Pools()
     pools.refresh(withNumbered: try run.store.tuningPool(of: 1, after: pools))
     return pools
+  }
+
+  /// Prefetches the lists and the answers that the first iteration has if the verdict takes no more
+  /// than `reserved` requests. The teacher has passed its trial.
+  private func prefetchFirstPool(_ lists: [AugmentorRequest], reserved: Int) async throws {
+    guard let trial = try run.store.listTrial() else { return }
+    let limit = plan.listRequests(besides: reserved, method)
+    let certain = lists.within(limit, unansweredFraction: trial.unansweredFraction)
+    try await overlap.prefetch(jobs(for: certain, as: .answeredInstructions(iteration: 0), 0))
+    // What the lists do not give up for the verdict, the single answers may have to.
+    try await teacher.prefetchAnswers(
+      to: imported, givingUp: reserved - (plan.firstPoolRequests - limit))
   }
 
   // MARK: Writing
@@ -274,7 +301,7 @@ struct Augmentor {
   private func proposals(of requests: [AugmentorRequest], in array: JobArray) throws -> [[Proposal]]
   {
     let replies = try run.store.results(of: array)
-    return requests.map { $0.proposals(in: replies[$0.index]) }
+    return concurrentMap(requests, chunk: 4) { $0.proposals(in: replies[$0.index]) }
   }
 
   private func records(of decisions: [Decision], iteration: Int) -> [Record] {

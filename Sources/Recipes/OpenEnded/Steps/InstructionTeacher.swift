@@ -15,6 +15,7 @@ struct InstructionTeacher {
   private let allowance: IterationAllowance
   private let examples: UserExamples
   private let plan: InstructionPlan
+  private let overlap: Overlap
 
   private var method: Method { inputs.settings.method }
 
@@ -24,6 +25,7 @@ struct InstructionTeacher {
     allowance = data.allowance
     examples = data.plan.userExamples
     plan = data.plan
+    overlap = Overlap(run, inputs, plan: data.plan)
   }
 
   /// Answers the tuning pool. Questions about the same image share a request, and what is still
@@ -33,7 +35,8 @@ struct InstructionTeacher {
   /// - Source: Li et al. 2023, section 3.3.1.
   func answer(_ pools: Pools, iteration: Int) async throws -> Pools {
     try await run.phase(.answering(iteration)) {
-      let asked = plan.unanswered(pools.tuning.filter(inputs.settings.asksTeacher))
+      let asked = asked(in: pools)
+      try await overlap.encode(pools.tuning.flatMap(\.images))
       try await answerInLists(asked, iteration: iteration)
 
       let listed = try run.store.listedAnswers()
@@ -61,6 +64,34 @@ struct InstructionTeacher {
     var extended = pools
     extended.extend(with: followUps.map(InstructionDraft.init))
     return extended
+  }
+
+  private func asked(in pools: Pools) -> [Instruction] {
+    plan.unanswered(pools.tuning.filter(inputs.settings.asksTeacher))
+  }
+
+  /// Prefetches the answers to the user's instructions, in a run that completes them with lists.
+  ///
+  /// - Parameter givingUp: the most single answers that the limit may turn out not to cover.
+  func prefetchAnswers(to imported: Pools, givingUp: Int) async throws {
+    let asked = asked(in: imported)
+    let lists = questionLists(of: asked)
+    try await overlap.prefetch(requests(for: lists, iteration: 1))
+    let singles = firstSingles(among: asked).dropLast(givingUp)
+    try await overlap.prefetch(
+      Requests(.teacherAnswers, about: singles, inputs.requests.teacherAnswer))
+  }
+
+  /// The user's instructions that get a request to themselves before any other does, in random
+  /// order. There are such only if the plan covers all of them, and none has follow-ups.
+  private func firstSingles(among asked: [Instruction]) -> [Instruction] {
+    let given = asked.filter { $0.record != nil }
+    guard plan.firstPoolRequests > 0, examples.general.isEmpty,
+      examples.followUpCount(of: given) == 0
+    else { return [] }
+    let singles = method.answerGroups(of: given).filter { $0.count == 1 }.map { given[$0[0]] }
+    var random = SeededRandom(seed: method.seed, "first single answers")
+    return random.shuffled(singles)
   }
 
   private func tellOfUncoveredImages(in pools: Pools) async throws {
@@ -118,22 +149,29 @@ struct InstructionTeacher {
     inputs.settings.answers == .references ? instruction.reference : nil
   }
 
+  /// What the teacher has written has had its chance of an answer in a list.
+  private func questionLists(of instructions: [Instruction]) -> [QuestionList] {
+    method.questionLists(of: instructions.filter { $0.record != nil || !method.writesAnswers })
+  }
+
+  private func requests(for lists: [QuestionList], iteration: Int) -> Requests {
+    Requests(
+      .listedAnswers(iteration: iteration), for: lists, index: \.index,
+      record: \.questions[0].record
+    ) { [inputs] in inputs.requests.teacherAnswers(to: $0) }
+  }
+
   /// Records the answers that lists give. The questions of a failed list are asked singly.
   private func answerInLists(_ instructions: [Instruction], iteration: Int) async throws {
-    // What the teacher has written has had its chance of an answer in a list.
-    let lists = method.questionLists(
-      of: instructions.filter { $0.record != nil || !method.writesAnswers })
+    let lists = questionLists(of: instructions)
     if lists.isEmpty { return }
     func ask(_ count: Int, as stage: Stage, maxMissing: Int) async throws -> [ListedAnswer] {
-      let array = JobArray.listedAnswers(iteration: iteration)
       let sent = Array(lists.prefix(count))
-      let requests = Requests(array, for: sent, index: \.index, record: \.questions[0].record) {
-        [inputs] in inputs.requests.teacherAnswers(to: $0)
-      }
+      let requests = requests(for: sent, iteration: iteration)
       let limit = try await run.ask(
         requests, as: stage, toleratesFailures: true, maxMissing: maxMissing)
       if let limit { try run.store.setFact(Fact.reachedLimit, limit.name) }
-      let replies = try run.store.results(of: array)
+      let replies = try run.store.results(of: requests.array)
       return sent.flatMap { $0.answers(in: replies[$0.index]) }
     }
 
@@ -150,7 +188,8 @@ struct InstructionTeacher {
   }
 
   /// A random sample, if the limit on requests does not cover all of these and their follow-ups.
-  /// Examples that name no image are in their order of priority, so the first ones are taken.
+  /// It begins with `firstSingles`. Examples that name no image are in their order of priority, so
+  /// the first ones are taken.
   private func affordable(_ instructions: [Instruction], within allowed: Int?, in pools: Pools)
     async -> [Instruction]
   {
@@ -158,8 +197,11 @@ struct InstructionTeacher {
       remaining < instructions.count + examples.followUpCount(of: instructions)
     else { return instructions }
     var random = SeededRandom(seed: method.seed, "unanswered for the verdict")
-    let order =
-      examples.general.isEmpty ? Array(random.shuffled(instructions).reversed()) : instructions
+    let open = Set(instructions.map(\.id))
+    let first = firstSingles(among: asked(in: pools)).filter { open.contains($0.id) }
+    let rest = open.subtracting(first.map(\.id))
+    let others = instructions.filter { rest.contains($0.id) }
+    let order = first + (examples.general.isEmpty ? random.shuffled(others).reversed() : others)
     let sample = order.prefix { instruction in
       remaining -= 1 + examples.followUpCount(of: [instruction])
       return remaining >= 0

@@ -42,11 +42,11 @@ struct VerdictJudge {
   /// Keeps requests back if the first evaluation shows that many answers will need the judge, and
   /// the judge passes its trial. For a few answers, the limit's spare requests are enough.
   func reserveRequests() async throws {
-    guard let plan = data.plan.requests, inputs.settings.method.scores != .agreement else { return }
+    guard data.plan.requests != nil, inputs.settings.method.scores != .agreement else { return }
     let _: Reserve = try await run.once(RunPhase.judging(0).name) {
       let rows = try ValidationAnswers(inputs, plan: data.plan).rows
       let needy = rows.filter { !$0.reference.isShort || !$0.undecided.isEmpty }
-      let available = Self.reserveMax(of: plan, method)
+      let available = Self.reserveMax(of: data.plan, method)
       guard 10 * needy.count > rows.count, isWorthTesting(available, on: needy) else {
         return Reserve()
       }
@@ -150,8 +150,9 @@ struct VerdictJudge {
   }
 
   /// The most that training data gives up for the verdict.
-  static func reserveMax(of plan: RequestPlan, _ method: Method) -> Int {
-    max(0, min(share(method), plan.total / 3))
+  static func reserveMax(of plan: InstructionPlan, _ method: Method) -> Int {
+    guard let total = plan.requests?.total, method.scores != .agreement else { return 0 }
+    return max(0, min(share(method), total / 3))
   }
 
   /// Those for three answers to the fewest questions, if the trial takes a quarter.

@@ -127,13 +127,17 @@ extension SettingsResolver {
         "finetune.trainable",
         "LoRA trains the projector and the adapters: set projector-and-language, or remove lora")
     }
-    if settings.models.student.precision == .w8a8, settings.classifier == nil,
+    let precision = settings.models.student.precision
+    if precision.needsFrozenLanguageModel, settings.classifier == nil,
       !settings.freezesLanguageModel
     {
       let key = settings.finetune.freezesLanguageModel ? "pretrain.trainable" : "finetune.lora"
       refuse(
         "models.student.precision",
-        "w8a8 cannot train the language model's weights: use auto, or freeze them with \(key: key)")
+        """
+        \(precision.rawValue) cannot train the language model's weights: use auto, or freeze them \
+        with \(key: key)
+        """)
     }
     if settings.engine?.train != nil, settings.finetune.stopsEarly {
       refuse(
@@ -152,7 +156,7 @@ extension SettingsResolver {
     for role in settings.localRoles {
       let section = "models.\(role.rawValue)"
       guard let model = settings.model(of: role) else { continue }
-      if [.int8, .w8a8].contains(model.precision) {
+      if ![.f32, .bf16].contains(model.precision) {
         refuse(section + ".precision", "\(engine) has f32 and bf16")
       }
       if !model.usesOwnTemplate {

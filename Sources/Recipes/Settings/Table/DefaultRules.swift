@@ -83,6 +83,16 @@ struct DefaultContext {
     !isTask && settings.method.maxTeacherRequests ?? .max < Thresholds.manyRequests
   }
 
+  /// Whether the batch begins small, and grows with the number of samples. A user who has tuned one
+  /// of the values that would change keeps them all.
+  fileprivate var growsBatch: Bool {
+    let tuned = ["finetune.batch_size", "finetune.virtual_ranks", "finetune.learning_rate"]
+    return !isTask && usesLoRA && !settings.device.usesTorch && settings.engine?.train == nil
+      && !tuned.contains(where: isGiven)
+  }
+
+  fileprivate var hasSmallBatch: Bool { hasFewAnswers || growsBatch }
+
   /// The user's instructions, if answering all would take at least this many times the limit, so
   /// that the run could select among them. A judge that the user has asked for rules that out.
   fileprivate func instructions(beyondLimitTimes factor: Int) -> InstructionCount? {
@@ -324,23 +334,32 @@ extension DefaultValue<Int> {
   /// With lists, a sample has about four times as many answers.
   static let batchSize = chosen(
     """
-    8 for a task; otherwise 16, but under a limit below \(Thresholds.manyRequests) requests 2 with \
-    lists of answers, and 4 without; with \(key: "device"), at least 2 for each virtual rank
+    8 for a task; otherwise 16, but 2 with lists of answers and 4 without, if the batch grows by \
+    default or the limit is below \(Thresholds.manyRequests) requests; with \(key: "device"), at \
+    least 2 for each virtual rank
     """
   ) { context in
     var usual = context.isTask ? 8 : 16
-    if context.hasFewAnswers { usual = context.hasAnswerLists ? 2 : 4 }
+    if context.hasSmallBatch { usual = context.hasAnswerLists ? 2 : 4 }
     guard let ranks = context.deviceRanks else { return usual }
     return max(usual, 2 * (context.given("finetune.virtual_ranks") ?? ranks))
   }
 
   static let virtualRanks = chosen(
     """
-    4 for a task; otherwise 2 under a limit below \(Thresholds.manyRequests) requests, or else 16; \
-    with \(key: "device"), one for each device, or \(Thresholds.clusterDevices) for `comd \
-    coordinator`
+    4 for a task; otherwise 16, but 2 if the batch grows by default or the limit is below \
+    \(Thresholds.manyRequests) requests; with \(key: "device"), one for each device, or \
+    \(Thresholds.clusterDevices) for `comd coordinator`
     """
-  ) { $0.deviceRanks ?? ($0.isTask ? 4 : $0.hasFewAnswers ? 2 : 16) }
+  ) { $0.deviceRanks ?? ($0.isTask ? 4 : $0.hasSmallBatch ? 2 : 16) }
+
+  static let maxBatchSize = chosen(
+    """
+    64 for instructions with LoRA on the native engine, unless you set \
+    \(key: "finetune.batch_size"), \(key: "finetune.virtual_ranks") or \
+    \(key: "finetune.learning_rate")
+    """
+  ) { $0.growsBatch ? 64 : nil }
 
   static let pretrainingRanks = chosen("16; with \(key: "device"), as for fine-tuning") {
     $0.deviceRanks

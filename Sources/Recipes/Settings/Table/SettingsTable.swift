@@ -348,6 +348,14 @@ public final class SettingsTable: Sendable {
     in: .optional(\.finetune.projectorLearningRate), for: [.fineTuning, .lora],
     needs: [.builtInTrainer],
     default: .projectorLearningRate, help: "With LoRA, the learning rate of the projector.")
+  public let maxBatchSize = Setting(
+    "finetune.max_batch_size", .integer(1...4_096), in: .optional(\.maxBatchSize),
+    for: [.fineTuning], needs: [.builtInTrainer], default: .maxBatchSize, paper: 16,
+    help: """
+      The batch size and the virtual ranks are doubled, up to this batch size, as long as an epoch \
+      keeps \(TrainingArguments.epochStepsMin) steps. The learning rate grows with the square root \
+      of that factor, to at most twice its value.
+      """)
   public let stopsEarly = Setting(
     "finetune.early_stopping", .boolean, in: .member(\.finetune.stopsEarly),
     for: [.task, .fineTuning], default: .earlyStopping,

@@ -148,7 +148,7 @@ extension ValueType<Device> {
 extension ValueType<Precision> {
   static func precision(isTrained: Bool) -> Self {
     var type = oneOf(Precision.allCases.filter { $0.isTrainable || !isTrained }) { $0.rawValue }
-    if isTrained { type.allowed += "; w8a8 needs a frozen language model, as with LoRA" }
+    if isTrained { type.allowed += "; the last two need a frozen language model, as with LoRA" }
     return type
   }
 }

@@ -89,6 +89,9 @@ extension JobArray {
   /// The untrained student's answers, indexed by the taught instructions that bring them.
   public static let replayedAnswers = JobArray("replayed answers", role: .student)
 
+  /// Requests that only make the student encode an image, indexed by its `Digest.jobIndex`.
+  public static let encodedImages = JobArray("encoded images", role: .student, unit: .image)
+
   /// The student's answers to the instructions of `FormCheck`, indexed by their position.
   public static func formChecks(iteration: Int) -> JobArray {
     JobArray("form checks \(iteration)", role: .student)

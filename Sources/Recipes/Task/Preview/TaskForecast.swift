@@ -39,7 +39,7 @@ struct TaskForecast {
   /// The samples of all epochs. Each iteration of a task trains on all answers so far.
   private func trainedSamples(in iteration: Int) -> Double {
     let samples = split.training.count + (iteration - 1) * (split.perIteration ?? 0)
-    let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    let arguments = settings.fineTuning(samples: samples)
     return Double(arguments.epochs) * Double(samples)
   }
 
@@ -77,7 +77,9 @@ struct TaskForecast {
       let training = trainedSamples(in: iteration) * student.perSample
       phases += [
         answering(iteration),
-        PhaseForecast(.fineTuning(iteration), coreSeconds: encoding + training),
+        PhaseForecast(
+          .fineTuning(iteration), coreSeconds: encoding + training,
+          workersMax: settings.finetune.workersMax),
         PhaseForecast(.evaluating(iteration), coreSeconds: validation * student.perAnswer),
       ]
       if iteration == iterations { break }

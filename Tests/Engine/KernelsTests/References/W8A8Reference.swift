@@ -1,27 +1,42 @@
 import ComdKernels
 
-/// The reference for the W8A8 matmul: `C = start + A · Wᵀ`.
+/// The reference for a matmul in integers: `C = start + A · Wᵀ`.
 ///
-/// The rows of A and of W are padded to blocks of 64, rotated and quantized. Then
+/// In W8A8, the rows of A and of W are padded to blocks of 64, rotated and quantized. Then
 /// `C = fma(Σ a · w · scale of a, scale of w / 64, start)`, where the sum is an exact integer.
+/// W16A16 has neither the rotation nor its factor of 64.
 /// - Parameters:
 ///   - a: (m, k).
 ///   - weight: (n, k).
 ///   - start: (m, n).
-func w8a8MatMulReference(
-  _ a: FloatBuffer, _ weight: FloatBuffer, k: Int, start: [Float], isNarrow: Bool = false
+func integerMatMulReference(
+  _ a: FloatBuffer, _ weight: FloatBuffer, k: Int, start: [Float], _ integers: IntegerScheme
 ) -> [Float] {
   func rows(_ x: FloatBuffer, isNarrow: Bool) -> [(codes: [Int], scale: Float)] {
     stride(from: 0, to: x.count, by: k).map {
-      quantized(rotated(x[$0..<$0 + k].array), isNarrow: isNarrow)
+      let row = x[$0..<$0 + k].array
+      return integers == .w16a16 ? quantized16(row) : quantized(rotated(row), isNarrow: isNarrow)
     }
   }
-  let (tokens, outputs) = (rows(a, isNarrow: false), rows(weight, isNarrow: isNarrow))
+  let (tokens, outputs) = (
+    rows(a, isNarrow: false), rows(weight, isNarrow: integers == .narrowW8A8)
+  )
   return start.indices.map { index in
     let (x, w) = (tokens[index / outputs.count], outputs[index % outputs.count])
     let sum = zip(x.codes, w.codes).reduce(0) { $0 + $1.0 * $1.1 }
-    return start[index].addingProduct(Float(sum) * x.scale, w.scale / 64)
+    return start[index].addingProduct(
+      Float(sum) * x.scale, w.scale / (integers == .w16a16 ? 1 : 64))
   }
+}
+
+/// The squares are summed in 32 lanes, and those by halves.
+private func quantized16(_ row: [Float]) -> (codes: [Int], scale: Float) {
+  var lanes = [Float](repeating: 0, count: 32)
+  for (index, x) in row.enumerated() { lanes[index % 32].addProduct(x, x) }
+  while lanes.count > 1 { lanes = zip(lanes, lanes.suffix(lanes.count / 2)).map(+) }
+  let norm = lanes[0].squareRoot()
+  guard norm >= 0x1p-50 else { return (row.map { _ in 0 }, 0) }
+  return (row.map { Int(($0 * (32_767 / norm)).rounded(.toNearestOrEven)) }, norm / 32_767)
 }
 
 /// The unnormalized Walsh-Hadamard transform of each block, from the longest butterflies down.

@@ -1,3 +1,4 @@
+import ComdData
 public import ComdMessages
 public import ComdSharedRules
 
@@ -57,6 +58,10 @@ public func admit(
   }
   var index = SimilarityIndex(
     of: pools.cache, images: Set(sources.map(\.images)), method: method)
+  let promptWords = Dictionary(
+    uniqueKeysWithValues: Set(sources.map(\.type)).map { type in
+      (type, words(of: prompts?.augmentorWording(for: type) ?? ""))
+    })
   var drafts: [InstructionDraft] = []
   var decisions: [Decision] = []
   // The previous proposal with its answer; nil if it lacks one, or is rejected.
@@ -66,7 +71,7 @@ public func admit(
     let earlier = conversation
     conversation = nil
     do throws(ProposalRejection) {
-      let text = try proposal.cleanText(like: source, prompts: prompts)
+      let text = try proposal.cleanText(like: source, promptWords: promptWords[source.type] ?? [])
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
       let messages: [Message<Digest>]
       if proposal.turn?.isFollowUp == true {
@@ -99,7 +104,7 @@ public func admit(
 
 extension Proposal {
   /// The instruction in the reply.
-  fileprivate func cleanText(like source: Instruction, prompts: PromptSet?)
+  fileprivate func cleanText(like source: Instruction, promptWords: [String])
     throws(ProposalRejection) -> String
   {
     if let turn, turn.isVerbatim { return turn.text }
@@ -108,9 +113,7 @@ extension Proposal {
     let example = turn?.text ?? source.text
     let text = try cleanProposal(
       reply, like: example, charactersMax: Method.instructionCharactersMax(like: example))
-    if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {
-      throw .form("repeats the prompt")
-    }
+    if isEcho(text, of: promptWords) { throw .form("repeats the prompt") }
     return text
   }
 }

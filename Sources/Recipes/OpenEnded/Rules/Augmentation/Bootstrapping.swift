@@ -85,7 +85,7 @@ public func admitFirstInstructions(
       let text = try cleanProposal(
         raw, like: "", charactersMax: Method.instructionCharactersMax(like: ""))
       let (preamble, rest) = prompts.bootstrapText(for: reply.type)
-      if isEcho(text, of: preamble + "\n" + rest) { throw .form("repeats the prompt") }
+      if isEcho(text, of: words(of: preamble + "\n" + rest)) { throw .form("repeats the prompt") }
       try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))
       return FirstDecision(reply, .success(text))
     } catch {
@@ -96,11 +96,14 @@ public func admitFirstInstructions(
 
 /// Whether three quarters of a reply, and at least six words, are one passage of the prompt. Small
 /// models often answer a request for a question that way.
-func isEcho(_ reply: String, of prompt: String) -> Bool {
+///
+/// - Parameter asked: the `words` of the prompt.
+func isEcho(_ reply: String, of asked: [String]) -> Bool {
   let said = words(of: reply)
-  let asked = words(of: prompt)
   let length = max(6, (3 * said.count + 3) / 4)
-  return said.indices.dropLast(length - 1).contains { asked.contains(said[$0..<$0 + length]) }
+  return said.indices.dropLast(length - 1).contains {
+    asked.firstIndex(ofRun: Array(said[$0..<$0 + length])) != nil
+  }
 }
 
 extension ProposalRejection {

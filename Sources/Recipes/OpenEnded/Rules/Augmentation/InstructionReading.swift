@@ -163,7 +163,7 @@ func bestInstruction(among lines: [String], like source: String, examples: [Stri
   guard let (index, best) = candidates.min(by: { rank($0.candidate) < rank($1.candidate) })
   else { return nil }
   // An example is a good question about another image, unless the model has only quoted it.
-  if best.repeats(examples), lines.contains(where: isSkipMark) { return nil }
+  if lines.contains(where: isSkipMark), best.repeats(examples) { return nil }
   let formats = lines[(index + 1)...].prefix { isFormatInstruction($0, of: source) }
   return ([best.text] + formats).joined(separator: "\n")
 }

@@ -15,7 +15,7 @@ extension Migration {
         """)
       try db.keepAllDefaults(ofRunIn: folder)
       if try db.fact("instruction_plan") ?? db.fact("bootstrap_images") != nil {
-        try db.keepProjectorLearningRate()
+        try db.keepTrainingSettingsUnset()
         try db.replan {
           try db.removeEvaluations()
           try db.removeListReadings()
@@ -38,10 +38,11 @@ extension Database {
     try setValue("chosen_defaults", defaults)
   }
 
-  /// An open-ended run had no default for this setting, so its manifest does not list it.
-  fileprivate func keepProjectorLearningRate() throws {
+  /// An open-ended run had no default for these settings, so its manifest does not list them.
+  fileprivate func keepTrainingSettingsUnset() throws {
     var defaults: ChosenDefaults = try value("chosen_defaults") ?? ChosenDefaults()
     defaults.keepUnset("finetune.projector_learning_rate")
+    defaults.keepUnset("finetune.max_batch_size")
     try setValue("chosen_defaults", defaults)
   }
 

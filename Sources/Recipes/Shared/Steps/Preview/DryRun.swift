@@ -184,7 +184,7 @@ package final class DryRun: Sendable {
       turnsMax: settings.method.turnsMax,
       iteration: 1, seeds: Seeds(run: settings.method.seed)
     ).count
-    let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    let arguments = settings.fineTuning(samples: samples)
     let steps = arguments.steps(samples: samples)
     preparation.warnIfFew(fineTuningSteps: steps)
     return InputReport.Training(name: "iteration 1", samples: samples, steps: steps)
@@ -214,7 +214,8 @@ package final class DryRun: Sendable {
         cost.perImage + Double(arguments.epochs) * cost.perSample
       }
       pretraining.work = PhaseForecast(
-        .pretraining, coreSeconds: perSample.map { $0 * Double(count) })
+        .pretraining, coreSeconds: perSample.map { $0 * Double(count) },
+        workersMax: arguments.workersMax)
       pretraining.training = InputReport.Training(name: name, samples: count, steps: steps)
       pretraining.sampleTokens = lengths(of: samples) { student.length(of: $0) }
       pretraining.findings.addSource(name, file, records: skips.total, skips.skipped)

@@ -16,10 +16,6 @@ package struct StudentCost {
   /// For one training sample in one epoch.
   package let perSample: Double
 
-  /// Training gains less from w8a8 than inference does, because a part of each step stays in f32.
-  /// The factor is that of a LoRA step of SmolVLM-256M with AVX2.
-  private static let w8a8Speedup = 1.5
-
   /// - Parameter shape: the shape of a typical sample.
   package init(_ settings: RunSettings, like shape: SampleShape) throws {
     let cost = try outlineForForecast(settings).cost(of: shape.size)
@@ -32,10 +28,7 @@ package struct StudentCost {
     perImage = coreSeconds(of: tower - towerPerPass, in: answering)
     perAnswer = coreSeconds(of: towerPerPass + decoder, in: answering)
     let training = towerPerPass + decoderPasses * decoder
-    perSample =
-      precision == .w8a8
-      ? coreSeconds(of: training, in: .f32) / Self.w8a8Speedup
-      : coreSeconds(of: training, in: precision)
+    perSample = coreSeconds(of: training, in: precision)
   }
 }
 

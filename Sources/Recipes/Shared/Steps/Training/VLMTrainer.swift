@@ -61,8 +61,7 @@ package struct VLMTrainer {
         var skips = SkipReport(id)
         let drafts = builder.drafts(of: try answers(&skips), iteration: iteration)
         let samples = try builder.samples(from: drafts, &skips)
-        let arguments = settings.finetune.extended(
-          to: settings.minSteps.finetune, samples: samples.count)
+        let arguments = settings.fineTuning(samples: samples.count)
         if iteration == 1 {
           inputs.preparation.warnIfFew(fineTuningSteps: arguments.steps(samples: samples.count))
         }
@@ -94,7 +93,11 @@ extension RunInputs {
     _ id: TrainingID, of student: Digest, on samples: [TrainingSample],
     validatingOn validationSamples: [TrainingSample] = [], _ arguments: TrainingArguments
   ) throws -> TrainingPlan {
-    log.info("\(id): \(samples.count) samples")
+    log.info(
+      """
+      \(id): \(samples.count) samples in batches of \(arguments.batch), at a learning rate of \
+      \(Float(arguments.learningRate))
+      """)
     let dataset = try store.blobs.put(encode(samples + validationSamples))
     var arguments = arguments
     arguments.seed = Seeds(run: settings.method.seed).training(id)

@@ -68,7 +68,7 @@ extension TaskPlanner {
   }
 
   private func arguments(for split: TaskSplit) -> TrainingArguments {
-    settings.finetune.extended(to: settings.minSteps.finetune, samples: split.training.count)
+    settings.fineTuning(samples: split.training.count)
   }
 
   /// The number of images that the iterations after the first will select.
