@@ -19,7 +19,7 @@ struct FolderSample: Sendable {
   private static let decodedSide = 512
   private static let fileBytesMax = 512 << 20
   /// Of a longer file of instructions, only this many records are sampled.
-  private static let recordsMax = 100_000
+  private static let recordsMax = 20_000
 
   let folder: String
   /// As `ImageFolder` takes them; likewise `roots`.

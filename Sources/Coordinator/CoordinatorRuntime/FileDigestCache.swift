@@ -51,13 +51,14 @@ package final class FileDigestCache: Sendable {
     self.blobs = blobs
     var initial = State()
     let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-    for line in text.split(separator: "\n") {
+    let lines = text[...].utf8.split(separator: UInt8(ascii: "\n")).map(Substring.init)
+    for line in lines {
       // If a line cannot be parsed, its file is just hashed again.
       guard let (file, entry) = parsed(line) else { continue }
       initial.byPath[FileName(file)] = entry
       initial.paths[entry.digest] = file
     }
-    isWhole = text.split(separator: "\n").last.map { $0 + "\n" } == Self.end(initial.byPath.count)
+    isWhole = lines.last.map { $0 + "\n" } == Self.end(initial.byPath.count)
     state = Mutex(initial)
   }
 
@@ -339,7 +340,9 @@ private func line(_ entry: FileDigestCache.Entry, _ file: String) -> String {
 }
 
 private func parsed(_ line: Substring) -> (file: String, entry: FileDigestCache.Entry)? {
-  let fields = line.split(separator: "\t", maxSplits: 4, omittingEmptySubsequences: false)
+  let fields = line.utf8.split(
+    separator: UInt8(ascii: "\t"), maxSplits: 4, omittingEmptySubsequences: false
+  ).map(Substring.init)
   guard fields.count == 5, let digest = Digest(hex: fields[0]), let size = Int64(fields[1]),
     let changed = Double(fields[2]), changed.isFinite
   else { return nil }

@@ -116,6 +116,9 @@ private func placeNumbered(
 /// Replaces the special tokens with which a model's chat template marks an image by `<image>`. The
 /// student's and the teacher's own templates add theirs.
 func withStandardPlaceholders(_ text: String) -> String {
+  guard text.utf8.contains(where: { $0 == UInt8(ascii: "<") || $0 == UInt8(ascii: "[") }) else {
+    return text
+  }
   // Regular expressions are slow, so this one is tried only where such tokens can begin.
   let starts = [
     "<|vision_", "<|image_", "<|image|>", "<|begin_of_image|>", "<|media_start|>",

@@ -33,7 +33,7 @@ struct MessageList {
     systemTexts.isEmpty ? [] : [.system(systemTexts.joined(separator: "\n"))]
   }
 
-  var images: [String] { entries.flatMap(\.message.images) }
+  var images: [String] { entries.flatMap { $0.message.images } }
 
   private static let questionNames = [
     "question", "text", "instruction", "prompt", "query", "problem",

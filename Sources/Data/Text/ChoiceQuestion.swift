@@ -12,6 +12,8 @@ public struct ChoiceQuestion: Hashable, Sendable {
 
   /// - Returns: nil for a text without choices.
   public init?(_ text: String) {
+    // Most questions are one line of ASCII.
+    if text.utf8.allSatisfy({ 0x20..<0x80 ~= $0 }) { return nil }
     let lines = nonBlankLines(of: text)
     guard let start = lines.firstIndex(where: { choice($0, "A") != nil }) else { return nil }
     question = lines[..<start].joined(separator: " ")

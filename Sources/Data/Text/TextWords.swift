@@ -8,6 +8,15 @@
 ///
 /// - Source: Lin 2004, and the `rouge-score` package without its stemmer.
 public func words(of text: String) -> [String] {
+  var bytes = Array(text.utf8)
+  guard bytes.contains(where: { $0 >= 0x80 }) else {
+    for index in bytes.indices where (UInt8(ascii: "A")...UInt8(ascii: "Z")) ~= bytes[index] {
+      bytes[index] |= 0x20
+    }
+    return bytes.split { !isWordPart(Unicode.Scalar($0)) }.map {
+      String(decoding: $0, as: UTF8.self)
+    }
+  }
   var words: [String] = []
   var word = String.UnicodeScalarView()
   /// The word is a letter of a script without spaces: only accents can follow.
@@ -19,7 +28,7 @@ public func words(of text: String) -> [String] {
   }
   for scalar in folded(text).unicodeScalars {
     if scalar.isASCII {
-      let isPart = ("a"..."z").contains(scalar) || ("0"..."9").contains(scalar)
+      let isPart = isWordPart(scalar)
       if isWhole || !isPart { finish() }
       if isPart { word.append(scalar) }
       continue
@@ -38,6 +47,11 @@ public func words(of text: String) -> [String] {
   }
   finish()
   return words
+}
+
+/// For a folded character of ASCII.
+private func isWordPart(_ scalar: Unicode.Scalar) -> Bool {
+  ("a"..."z").contains(scalar) || ("0"..."9").contains(scalar)
 }
 
 /// The `words` of a text, without articles, auxiliary verbs and phrases such as "in the image".

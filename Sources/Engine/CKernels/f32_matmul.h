@@ -304,7 +304,10 @@ static void matmul(ck_workspace *space, const ck_matmul_args *args) {
   // Even blocks of whole panels: 800 columns are 416 and 384, not 768 and 32.
   const size_t blocks = (args->n + BLOCK_COLUMNS - 1) / BLOCK_COLUMNS;
   const size_t even = blocks ? (args->n + blocks * PANEL - 1) / (blocks * PANEL) * PANEL : 0;
-  const size_t depth = ck_even_depth(args->k, DEPTH);
+  // Such a B is read in place and only once, so it comes from memory.
+  const bool streams = args->m <= LANES && args->transpose_a && args->n > 2 * PANEL &&
+                       !args->panels && !args->codes && !args->transpose_b;
+  const size_t depth = streams ? THIN_STREAMS : ck_even_depth(args->k, DEPTH);
   for (size_t column = 0, columns; column < args->n; column += columns) {
     const size_t left = args->n - column;
     columns = left < even ? left : even;

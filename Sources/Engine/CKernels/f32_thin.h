@@ -15,10 +15,21 @@ INLINE void thin_tile(
     const float *b, float *c, size_t ldc, size_t width, bool fresh) {
   v16 sum[THIN_ROWS];
   INTERLEAVED(rows, sum[j] = fresh ? all16(0) : load16(c + j * ldc, width))
-  for (size_t p = 0; p < depth; p++) {
+  size_t p = 0;
+  // A cache line of each row at a time, so that the addresses are constant offsets.
+  for (; !transposed && p + LANES <= depth; p += LANES) {
+    const float *lines[THIN_ROWS];
+    INTERLEAVED(rows, lines[j] = a + j * lda + p; __asm__("" : "+r"(lines[j])))
+    INTERLEAVED(rows, __builtin_prefetch(lines[j] + THIN_ROWS * lda, 0, 2))
+#pragma clang loop unroll(full)
+    for (int t = 0; t < LANES; t++) {
+      const v16 columns = load16(b + (p + t) * LANES, LANES);
+      INTERLEAVED(rows, sum[j] = fma16(all16(lines[j][t]), columns, sum[j]))
+    }
+  }
+  for (; p < depth; p++) {
     const v16 columns = load16(b + p * LANES, LANES);
     if (transposed) __builtin_prefetch(a + p * lda + 4 * LANES);
-    else __builtin_prefetch(a + (THIN_ROWS + p % THIN_ROWS) * lda + p);
     INTERLEAVED(
         rows, sum[j] = fma16(all16(transposed ? a[p * lda + j] : a[j * lda + p]), columns, sum[j]))
   }

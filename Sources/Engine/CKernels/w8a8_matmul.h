@@ -356,6 +356,9 @@ INLINE void w8a8_tile(const int rows, const bool is_unsigned, const bool is_wide
   const vi *b = s.panel + 4;
   for (size_t byte = 0; byte < s.bytes; byte += W8A8_BLOCK, b += 2 * W8A8_QUADS) {
     for (size_t i = 0; i < s.lines; i++, s.next += 64) __builtin_prefetch(s.next, 0, 2);
+    // Two rows of C at a time, because more misses at once would stall the loop.
+    for (size_t r = byte / (W8A8_BLOCK / 2), end = r + 2; r < end && r < (size_t)rows; r++)
+      for (int i = 0; i < PANEL; i += LANES) __builtin_prefetch(s.c + r * s.ldc + i, 1);
     a += W8A8_ROWS * W8A8_QUADS;
 #if defined(DOT_AVX2)
     if (is_unsigned) narrow_block(rows, sum, a, b);
@@ -468,8 +471,6 @@ static void w8a8_matmul_job(
       s.c = args->c + row * s.ldc + column;
       s.from = args->accumulate ? s.c : args->bias ? args->bias + column : zeros;
       s.step = args->accumulate ? s.ldc : 0;
-      for (size_t r = 0; r < rows; r++)
-        for (size_t i = 0; i < width; i += LANES) __builtin_prefetch(s.c + r * s.ldc + i, 1);
       w8a8_strip(&s, rows, width);
       s.next += s.lines * s.bytes;
     }

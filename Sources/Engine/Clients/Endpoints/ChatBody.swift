@@ -1,19 +1,20 @@
+import ComdBasics
 import ComdMessages
 import Foundation
 
 extension Message<String> {
   /// The message in a request. Its images are data URLs.
-  fileprivate var json: [String: Any] {
+  fileprivate var json: JSONValue {
     if case .text(let text)? = parts.first, parts.count == 1 {
-      return ["role": role.rawValue, "content": text]
+      return ["content": .string(text), "role": .string(role.rawValue)]
     }
-    let content = parts.map { part -> [String: Any] in
+    let content = parts.map { part -> JSONValue in
       switch part {
-      case .text(let text): ["type": "text", "text": text]
-      case .image(let url): ["type": "image_url", "image_url": ["url": url]]
+      case .text(let text): ["text": .string(text), "type": "text"]
+      case .image(let url): ["image_url": ["url": .string(url)], "type": "image_url"]
       }
     }
-    return ["role": role.rawValue, "content": content]
+    return ["content": .array(content), "role": .string(role.rawValue)]
   }
 }
 
@@ -81,13 +82,13 @@ struct RequestParameters: Equatable {
 
   /// The parameters that change the result of this request, without those that the server has
   /// refused.
-  func members(for sampling: Sampling) -> [String: Any] {
+  func members(for sampling: Sampling) -> [String: JSONValue] {
     let limit = refused.contains("max_tokens") ? "max_completion_tokens" : "max_tokens"
-    var members: [String: Any] = [limit: sampling.maxTokens, "temperature": sampling.temperature]
+    var members = [limit: number(sampling.maxTokens), "temperature": number(sampling.temperature)]
     if sampling.temperature > 0 {
       // Several servers accept only 31-bit seeds.
-      members["top_p"] = sampling.topP
-      members["seed"] = Int(sampling.seed & 0x7fff_ffff)
+      members["top_p"] = number(sampling.topP)
+      members["seed"] = number(Int(sampling.seed & 0x7fff_ffff))
     }
     return members.filter { !refused.contains($0.key) }
   }
@@ -159,53 +160,56 @@ func chatBody(
     parts[last] = .text(text + "\n" + instruction)
   }
   let messages = Message.list(from: parts.map { SamplePart($0, trained: false) })
-  let options =
-    try JSONSerialization.jsonObject(with: Data(endpoint.options.utf8)) as? [String: Any] ?? [:]
+  var options: [String: JSONValue] = [:]
+  if case .object(let members) = try JSONParser.parse(Array(endpoint.options.utf8), .strict) {
+    for member in members { options[member.name] = member.value }
+  }
   var body = parameters.members(for: sampling)
-  if options["max_completion_tokens"] is Int { body["max_tokens"] = nil }
+  if options["max_completion_tokens"]?.integerValue != nil { body["max_tokens"] = nil }
   let chosen = Set(body.keys).subtracting(options.keys)
-  body["model"] = endpoint.model
-  body["stream"] = false
-  body["messages"] = try messages.map { try $0.message.mapImages(image).json }
-  let allowsLogprobs = options["logprobs"] == nil || options["logprobs"] as? Bool == true
-  if scores.hasProbabilities, allowsLogprobs {
+  body["model"] = .string(endpoint.model)
+  body["stream"] = .bool(false)
+  body["messages"] = .array(try messages.map { try $0.message.mapImages(image).json })
+  if scores.hasProbabilities, options["logprobs"] ?? .bool(true) == .bool(true) {
     // Free text needs no alternatives, but llama.cpp returns 20 by default and no logprobs for 0.
-    body["logprobs"] = true
-    body["top_logprobs"] = request.form.allowedCount == 0 ? 1 : parameters.topLogprobs
+    body["logprobs"] = .bool(true)
+    body["top_logprobs"] = number(request.form.allowedCount == 0 ? 1 : parameters.topLogprobs)
   }
-  if case .scores = request.form, scores.hasSchema { body["response_format"] = scoresFormat }
-  let schema = scores.hasSchema ? request.form.responseSchema : nil
-  if schema != nil {
-    let named: [String: Any] = ["name": "answer", "strict": true, "schema": schemaMark]
-    body["response_format"] = ["type": "json_schema", "json_schema": named]
+  if scores.hasSchema, let schema = request.form.responseSchema {
+    body["response_format"] = responseFormat("answer", schema: .literal(schema))
+  } else if scores.hasSchema, case .scores = request.form {
+    body["response_format"] = responseFormat("scores", schema: scoresSchema)
   }
-  for (name, value) in options {
-    body[name] = value is NSNull ? nil : value
-  }
-  var json = try JSONSerialization.data(
-    withJSONObject: body, options: [.sortedKeys, .withoutEscapingSlashes])
-  if let schema, let mark = json.range(of: Data(#""schema":"\#(schemaMark)""#.utf8)) {
-    json.replaceSubrange(mark, with: (#""schema":"# + schema).utf8)
-  }
-  let limit = body["max_tokens"] ?? body["max_completion_tokens"]
-  let topLogprobs = options["top_logprobs"] == nil ? body["top_logprobs"] as? Int : nil
+  for (name, value) in options { body[name] = value == .null ? nil : value }
+  let json = JSONValue.members(body.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
   return ChatBody(
-    json: json, maxTokens: limit as? Int, parameters: chosen, topLogprobs: topLogprobs)
+    json: Data(json.encoded(indented: false)),
+    maxTokens: (body["max_tokens"] ?? body["max_completion_tokens"])?.integerValue,
+    parameters: chosen,
+    topLogprobs: options["top_logprobs"] == nil ? body["top_logprobs"]?.integerValue : nil)
 }
 
-/// Stands for a task's schema while the body is serialized, which would sort its properties.
-private let schemaMark = "SCHEMA"
+private func number(_ value: Int) -> JSONValue { .integer(Int64(value)) }
+
+private func number(_ value: Double) -> JSONValue {
+  Int(exactly: value).map(number) ?? .number(value)
+}
+
+private func responseFormat(_ name: String, schema: JSONValue) -> JSONValue {
+  [
+    "json_schema": ["name": .string(name), "schema": schema, "strict": .bool(true)],
+    "type": "json_schema",
+  ]
+}
 
 /// Two integer scores, with the keys that `parseJudgment` expects.
-private var scoresFormat: [String: Any] {
-  let score: [String: Any] = [
-    "type": "integer", "minimum": scoreScale.lowerBound, "maximum": scoreScale.upperBound,
-  ]
-  let schema: [String: Any] = [
-    "type": "object", "properties": ["answer_1": score, "answer_2": score],
-    "required": ["answer_1", "answer_2"], "additionalProperties": false,
+private var scoresSchema: JSONValue {
+  let score: JSONValue = [
+    "maximum": number(scoreScale.upperBound), "minimum": number(scoreScale.lowerBound),
+    "type": "integer",
   ]
   return [
-    "type": "json_schema", "json_schema": ["name": "scores", "strict": true, "schema": schema],
+    "additionalProperties": .bool(false), "properties": ["answer_1": score, "answer_2": score],
+    "required": .array(["answer_1", "answer_2"]), "type": "object",
   ]
 }

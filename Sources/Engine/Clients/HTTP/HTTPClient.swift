@@ -58,11 +58,13 @@ private struct Destination {
   func filter(status: Int, route: String = "") -> KeyFilter {
     let urls = [redacted] + proxySecrets.map(\.redacted)
     let secrets = urls.flatMap { status == 200 ? $0.credentials : $0.secrets }
-    let harmless = RedactedURL("http://host" + route).secrets
+    let harmless = route.isEmpty ? [] : RedactedURL("http://host" + route).secrets
     return KeyFilter(key, others: secrets.filter { !harmless.contains($0) })
   }
 
-  func shown(_ url: String) -> String { KeyFilter(key).cleaned(RedactedURL(url).description) }
+  func shown(_ url: String) -> String {
+    KeyFilter(key).cleaned((url == redacted.withoutLogin ? redacted : RedactedURL(url)).description)
+  }
 
   func failure(_ ending: comd_http_end, _ message: String) -> HTTPFailure {
     let kind: HTTPFailure.Kind =

@@ -87,7 +87,7 @@ struct Augmentor {
           return followUps
         }
       }
-      return try await followUps + writeValidationQuestions(like: imported)
+      return try await followUps + writeValidationQuestions()
     }
   }
 
@@ -147,6 +147,10 @@ struct Augmentor {
     return try await tester.trial(on: lists.count) { count, stage in
       let array = JobArray.answeredInstructions(iteration: iteration)
       let sent = Array(lists.prefix(count))
+      // More lists than the pilot's are sent only if the augmentor can write questions.
+      if iteration == 0, count > ListTrial.pilotLists {
+        try await overlap.prefetch(jobs(for: validationRequests, as: .validationInstructions, 0))
+      }
       try await run.ask(
         jobs(for: sent, as: array, iteration), as: stage, toleratesFailures: true, maxMissing: 0)
       var scratch = pools
@@ -246,11 +250,16 @@ struct Augmentor {
     }
   }
 
-  private func writeValidationQuestions(like pools: Pools) async throws -> [EvaluationQuestion] {
-    let requests = method.validationRequests(
-      about: plan.validationImages, like: pools.imported.filter { !examples.isForEveryImage($0) })
+  private var validationRequests: [AugmentorRequest] {
+    method.validationRequests(
+      about: plan.validationImages, like: imported.imported.filter { !examples.isForEveryImage($0) }
+    )
+  }
+
+  private func writeValidationQuestions() async throws -> [EvaluationQuestion] {
+    let requests = validationRequests
     let replies = try await ask(requests, as: .validationInstructions, 0)
-    var scratch = pools
+    var scratch = imported
     let decisions = admit(
       Array(replies.joined()), to: &scratch, iteration: 0, method: method, prompts: prompts)
     try await warn(about: decisions, to: requests, in: .validationInstructions)

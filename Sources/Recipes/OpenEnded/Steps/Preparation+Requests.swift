@@ -65,10 +65,9 @@ extension Preparation {
   ) -> Bool {
     let method = settings.method
     guard method.usesAnswerLists else { return false }
-    let asked = open.filter(settings.asksTeacher)
-    let lists = method.questionLists(of: asked).count
+    let lists = method.listCount(of: open.lazy.filter(settings.asksTeacher), upTo: 1)
     let writesLists =
-      asked.count < requests
+      open.count(where: settings.asksTeacher) < requests
       && (plan.writesConversations == true || pool.contains(where: \.suitsAnswerList))
     guard lists > 0 || writesLists else {
       log.notice(
@@ -86,9 +85,9 @@ extension Preparation {
   private func previewedAnswers(listedIn pool: [Instruction]) throws -> Int {
     // A run with only images has kept requests back for a preview.
     if settings.previewAnswers > 0 { return 0 }
-    let lists = settings.method.questionLists(of: pool.filter(settings.asksTeacher)).count
     let answered = try store.ledger.totals()[.teacher]?.answers ?? 0
-    return min(answered, lists, InputTrial.images)
+    return settings.method.listCount(
+      of: pool.lazy.filter(settings.asksTeacher), upTo: min(answered, InputTrial.images))
   }
 
   /// The instructions of the first iteration, and the plan for the others.

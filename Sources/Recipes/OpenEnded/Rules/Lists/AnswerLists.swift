@@ -98,6 +98,21 @@ extension Method {
     return groups
   }
 
+  /// The number of `questionLists`, but at most `most`. It reads no more instructions than it needs.
+  public func listCount(of instructions: some Sequence<Instruction>, upTo most: Int) -> Int {
+    guard usesAnswerLists else { return 0 }
+    var lists = 0
+    var questions: [Digest: Int] = [:]
+    for instruction in instructions {
+      if lists >= most { break }
+      guard instruction.suitsAnswerList else { continue }
+      let earlier = questions[instruction.images[0], default: 0]
+      questions[instruction.images[0]] = earlier + 1
+      if earlier % answersPerRequest == 1 { lists += 1 }
+    }
+    return lists
+  }
+
   /// The lists for those of the instructions that share their image with others, in random order.
   public func questionLists(of instructions: [Instruction]) -> [QuestionList] {
     guard usesAnswerLists else { return [] }

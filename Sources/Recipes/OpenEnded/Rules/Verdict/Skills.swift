@@ -16,8 +16,10 @@ extension EvaluationQuestion {
 
 func keywordSkill(of text: String) -> String {
   // A format instruction, such as "Answer with a number", usually follows the question.
-  let asked = words(of: String(text.prefix { $0 != "?" }))
-  let pairs = zip(asked, asked.dropFirst()).map { $0 + " " + $1 }
+  let asked = words(of: String(Substring(text[...].utf8.prefix { $0 != UInt8(ascii: "?") })))
+  let pairs = zip(asked, asked.dropFirst()).compactMap {
+    pairOpenings.contains($0) ? $0 + " " + $1 : nil
+  }
   let first = (asked + pairs).compactMap { skillOfKeyword[$0] }.min()
   return first.map { skillKeywords[$0].skill } ?? "other"
 }
@@ -27,6 +29,9 @@ private let skillOfKeyword = Dictionary(
   uniqueKeysWithValues: skillKeywords.enumerated().flatMap { index, row in
     row.keywords.split(separator: ",").map { (trimmed($0), index) }
   })
+
+/// The first words of the keywords that have two.
+private let pairOpenings = Set(skillOfKeyword.keys.flatMap { words(of: $0).dropLast() })
 
 /// The first skill with a matching keyword wins: "How many cups are on the left?" is counting.
 private let skillKeywords: [(skill: String, keywords: String)] = [
