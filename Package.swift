@@ -281,6 +281,22 @@ if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   }
 }
 
+// SwiftPM recompiles a module only if one of its direct dependencies has changed. A module that
+// uses a type of an indirect one would keep that type's old layout, so all are made direct.
+func namedDependencies(of target: Target) -> Set<String> {
+  Set(
+    target.dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } })
+}
+for target in package.targets {
+  var added: [String]
+  repeat {
+    let direct = namedDependencies(of: target)
+    let indirect = package.targets.filter { direct.contains($0.name) }.flatMap(namedDependencies)
+    added = Set(indirect).subtracting(direct).sorted()
+    target.dependencies += added.map { .byName(name: $0) }
+  } while !added.isEmpty
+}
+
 // `make sanitize` names the test targets that it runs, so that only their modules are compiled.
 if let names = Context.environment["COMD_TEST_TARGETS"]?.split(separator: "|") {
   package.targets.removeAll { $0.isTest && !names.contains($0.name.dropLast("Tests".count)) }

@@ -22,8 +22,6 @@ public struct Thumbnail: Hashable, Sendable {
   private let wideness: Float
   /// The mean of each of 4 × 4 blocks of cells, over all channels, under each of `symmetries`.
   private let blocks: [SIMD8<Float>]
-  /// The same means, sorted within the corners, the edges and the center, which no symmetry changes.
-  private let sortedBlocks: SIMD16<Float>
 
   /// The 8 symmetries of a square, the identity first. Each has, for every index of `cells`, the
   /// index from which the mirrored or rotated image takes its value.
@@ -88,10 +86,7 @@ public struct Thumbnail: Hashable, Sendable {
       }
     }
     self.cells = cells
-    let blocks = Self.blocks(of: cells)
-    let orbits = [[0, 3, 12, 15], [1, 2, 4, 7, 8, 11, 13, 14], [5, 6, 9, 10]]
-    self.blocks = blocks
-    sortedBlocks = SIMD16(orbits.flatMap { orbit in orbit.map { blocks[$0][0] }.sorted() })
+    blocks = Self.blocks(of: cells)
     checksum = fnv1a(image.pixels)
     let colors = stride(from: 0, to: cells.count, by: 3).map {
       SIMD3<Float>(SIMD3(cells[$0], cells[$0 + 1], cells[$0 + 2]))
@@ -153,11 +148,9 @@ public struct Thumbnail: Hashable, Sendable {
   private func isClose(
     to other: Thumbnail, gain: Float, offset: SIMD3<Float>, most: Float, mean: Float
   ) -> Bool {
-    // Blocks differ no more than their cells do on average, and no more when they are sorted. That
-    // rules out nearly every pair with a few instructions.
+    // Blocks differ no more than their cells do on average, which rules out nearly every pair
+    // with a few instructions.
     let brightness = offset.sum() / 3
-    let gaps = sortedBlocks - brightness - gain * other.sortedBlocks
-    if gaps.replacing(with: -gaps, where: gaps .< 0).sum() > 16.01 * mean { return false }
     var coarseSums = SIMD8<Float>.zero
     for place in 0..<16 {
       let coarse = (blocks[place][0] - brightness) - gain * other.blocks[place]
