@@ -21,7 +21,7 @@ class Usage:
     megabytes: float  # the peak resident memory of the largest of them
 
 
-def wait(process: subprocess.Popen[bytes], start: float) -> Usage:
+def _wait(process: subprocess.Popen[bytes], start: float) -> Usage:
     """Waits for a process that was started at this `time.monotonic()`."""
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
@@ -36,7 +36,7 @@ def measure(*command: object, folder: pathlib.Path | None = None) -> Usage:
         process = subprocess.Popen(
             words, cwd=folder, stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )
-        usage = wait(process, start)
+        usage = _wait(process, start)
         if process.returncode != 0:
             output.seek(0)
             raise SystemExit(f"{' '.join(words)} has failed:\n{output.read()[-2000:]}")

@@ -91,7 +91,8 @@ package final class FileDigestCache: Sendable {
     ofImages names: [String], in folder: ImageFolder
   ) -> [FileName: Result<Digest, DataProblem.Kind>] {
     let names = Array(Set(names.map(FileName.init)))
-    let results = concurrentMap(names, chunk: 1) { name -> Result<Digest, DataProblem.Kind> in
+    let results = concurrentMap(names, chunk: 1 + names.count / 256) {
+      name -> Result<Digest, DataProblem.Kind> in
       Result { () throws(DataProblem.Kind) -> Digest in try digest(ofImage: name.text, in: folder) }
     }
     return Dictionary(uniqueKeysWithValues: zip(names, results))

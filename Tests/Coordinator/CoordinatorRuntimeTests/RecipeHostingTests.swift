@@ -21,6 +21,36 @@ private func question(_ index: Int) -> GenerationRequest {
     sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
 }
 
+@Suite("Prefetched requests")
+struct PrefetchTests {
+  private func requests(_ indices: Range<Int>) -> [LabeledRequest] {
+    indices.map { LabeledRequest(array[$0], question($0)) }
+  }
+
+  @Test("are handed out once, in order, and only while the run has nothing else for their model")
+  func idle() async throws {
+    let host = try Host()
+    func taken(_ count: Int, by model: Digest = digest(1)) async -> [Int] {
+      await host.loop.takePrefetches(count, for: model).map(\.label.index)
+    }
+    try await host.loop.enter(work, keepsJobs: true)
+    await host.loop.prefetch(requests(0..<4))
+    #expect(await taken(2) == [0, 1])
+    #expect(await taken(9, by: digest(2)) == [])
+    await host.loop.prefetch(requests(0..<5))
+
+    try await host.loop.perform(.pause)
+    #expect(await taken(9) == [])
+    try await host.loop.perform(.resume)
+    _ = try await host.loop.submit(requests(3..<4), outlook: JobOutlook())
+    #expect(await taken(9) == [])
+    // That job ends with its phase.
+    try await host.loop.enter(RunPhase("more"), keepsJobs: true)
+    #expect(await taken(9) == [2, 4])
+    await host.close()
+  }
+}
+
 /// A real loop and store, with three scripted workers in this process. Every result is confirmed.
 private final class Host: Sendable {
   let store: RunStore

@@ -154,8 +154,8 @@ package final class RunContext {
     await cluster.prefetch(requests)
   }
 
-  /// Gives the workers requests whose results nobody reads, to fill their caches. The phase does not
-  /// wait for them, and those that are unfinished at its end are discarded.
+  /// Gives the workers requests whose results nobody reads, to fill their caches. The phase does
+  /// not wait for them, and those that are unfinished at its end are discarded.
   package func occupyWorkers(with list: Requests) async throws {
     let ended = try store.endedIndices(of: list.array)
     let open = list.filter { !ended.contains($0) }

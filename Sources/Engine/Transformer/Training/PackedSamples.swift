@@ -39,8 +39,8 @@ struct PackedSamples {
   ///
   /// - Parameters:
   ///   - images: the sample's.
-  ///   - isForLoss: leaves out what the loss does not need. Branches that begin with the same tokens
-  ///     share them, and a branch ends with the position that predicts its last trained token.
+  ///   - isForLoss: leaves out what the loss does not need. Branches that begin with the same
+  ///     tokens share them, and a branch ends at the position that predicts its last trained token.
   mutating func append(_ sample: TrainingInput, _ images: [PlacedImage], isForLoss: Bool) {
     let start = tokens.count
     positions.next = 0

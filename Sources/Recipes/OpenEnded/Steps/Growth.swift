@@ -101,11 +101,11 @@ extension RunStore {
 }
 
 extension Preparation {
-  /// The number of images in the folder; nil if it cannot be listed, or if the run has no limit.
+  /// The files of the image folder; nil if it cannot be listed, or if the run has no limit.
   /// Such a run grows with its examples alone, unless they name no image.
-  func countFolderImages(hasGeneralExamples: Bool) -> Int? {
+  func listImageFolder(hasGeneralExamples: Bool) -> ImageListing? {
     guard hasGeneralExamples || settings.method.maxTeacherRequests != nil else { return nil }
-    return (try? ImageListing(folder: settings.data.images))?.imageCount
+    return try? ImageListing(folder: settings.data.images)
   }
 
   /// The run of `--results-from`, if this one grows from it. With the same data and limit, a run

@@ -1,3 +1,4 @@
+import ComdData
 import ComdMessages
 import ComdOpenEndedRules
 import ComdSettings
@@ -150,7 +151,8 @@ extension Preparation {
     {
       plan.writesConversations = true
     }
-    plan.folderImages = countFolderImages(hasGeneralExamples: imported.unusedImages != nil)
+    let listing = listImageFolder(hasGeneralExamples: imported.unusedImages != nil)
+    plan.folderImages = listing?.imageCount
     plan.growth = earlier.map {
       Growth(
         answered: [], instructions: 0, requests: $0.requests, validation: $0.validation,
@@ -174,7 +176,8 @@ extension Preparation {
 
     if let earlier { pool = grow(pool, from: earlier, &plan) }
     plan.freshImages =
-      try imported.unusedImages ?? freshImages(for: pool, plan.requests, without: evaluated)
+      try imported.unusedImages
+      ?? freshImages(for: pool, plan.requests, in: listing, without: evaluated)
     let related = try completeValidation(of: &plan, heldOut, beside: pool, imported.related)
     announce(plan)
     plan.lookalikes = checkForLookalikes(

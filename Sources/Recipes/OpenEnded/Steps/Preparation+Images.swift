@@ -19,7 +19,8 @@ extension Preparation {
   ///
   /// - Parameter evaluated: their images must not appear in the training data.
   func freshImages(
-    for pool: [Instruction], _ requests: RequestPlan?, without evaluated: [EvaluationQuestion]
+    for pool: [Instruction], _ requests: RequestPlan?, in listing: ImageListing?,
+    without evaluated: [EvaluationQuestion]
   ) throws -> [Digest] {
     let iterations = settings.method.iterations
     let augments = requests.map { $0.augments && iterations > 0 } ?? (iterations > 1)
@@ -30,7 +31,7 @@ extension Preparation {
     let names: ArraySlice<String>
     if settings.data.hasTextForPretraining {
       names = random.shuffled(pretrainingImages.sorted().map(\.text)).prefix(Self.freshImagesMax)
-    } else if let requests, let listing = try? ImageListing(folder: settings.data.images) {
+    } else if let requests, let listing {
       // The folder may have no images at all, if the instructions name theirs by absolute paths.
       let others = listing.files - listing.images.count
       if others > 0 { log.notice("\(others) files of the image folder are not supported images") }

@@ -98,7 +98,7 @@ extension Method {
     return groups
   }
 
-  /// The number of `questionLists`, but at most `most`. It reads no more instructions than it needs.
+  /// The number of `questionLists`, but at most `most`. It reads only the instructions it needs.
   public func listCount(of instructions: some Sequence<Instruction>, upTo most: Int) -> Int {
     guard usesAnswerLists else { return 0 }
     var lists = 0

@@ -23,8 +23,9 @@ package struct ImageGroups {
     if grouping == .folder { return }
     var sets = DisjointSets(count: images.count)
     let thumbnails = images.map(\.thumbnail)
+    let outlines = thumbnails.map(\.outline)
     for (index, thumbnail) in thumbnails.enumerated() {
-      for earlier in 0..<index {
+      for earlier in 0..<index where outlines[index].resembles(outlines[earlier]) {
         let other = thumbnails[earlier]
         let isCopy = thumbnail.checksum == other.checksum
         if isCopy || (grouping == .auto && thumbnail.resembles(other)) { sets.join(index, earlier) }

@@ -12,10 +12,7 @@ public struct Thumbnail: Hashable, Sendable {
   private let cells: [UInt8]
   /// FNV-1a of all pixels: equal for copies that differ in metadata or lossless compression.
   let checksum: UInt64
-  /// The mean of each channel.
-  private let means: SIMD3<Float>
-  /// The standard deviation of the cells around `means`.
-  private let contrast: Float
+  let outline: ThumbnailOutline
   /// The sharpness ranges from 0.25 for a smooth image to 1 for noise.
   private let sharpness: Float
   /// (width - height) / (width + height) of the image.
@@ -35,6 +32,9 @@ public struct Thumbnail: Hashable, Sendable {
       return 3 * (y * side + x) + index % 3
     }
   }
+
+  private var means: SIMD3<Float> { outline.means }
+  private var contrast: Float { outline.contrast }
 
   /// Images are decoded with at least this many pixels on each side.
   public static let decodedSide = 256
@@ -93,8 +93,9 @@ public struct Thumbnail: Hashable, Sendable {
     }
     let mean = colors.reduce(.zero, +) / Float(colors.count)
     let squares = colors.reduce(0) { $0 + (($1 - mean) * ($1 - mean)).sum() }
-    means = mean
-    contrast = (squares / Float(cells.count)).squareRoot()
+    outline = ThumbnailOutline(
+      means: mean, contrast: (squares / Float(cells.count)).squareRoot(),
+      blocks: blocks.map { $0[0] })
     sharpness = Self.sharpness(of: image)
     wideness = Float(image.width - image.height) / Float(image.width + image.height)
   }
@@ -133,14 +134,9 @@ public struct Thumbnail: Hashable, Sendable {
   /// Whether the cells are nearly equal under one of the symmetries: as they are, or apart from
   /// exposure and color cast.
   func resembles(_ other: Thumbnail) -> Bool {
-    // Print on a white page has little contrast at this size, so all such pages are close.
-    let tolerance = min(20, max(4, contrast, other.contrast))
-    if isClose(to: other, gain: 1, offset: .zero, most: tolerance, mean: 3) { return true }
-    guard min(contrast, other.contrast) > 1 else { return false }
-    let gain = contrast / other.contrast
-    return isClose(
-      to: other, gain: gain, offset: means - gain * other.means, most: 0.6 * contrast,
-      mean: 0.1 * contrast)
+    outline.resembles(other.outline) { gain, offset, most, mean in
+      isClose(to: other, gain: gain, offset: offset, most: most, mean: mean)
+    }
   }
 
   /// Whether, under one of the symmetries, these cells differ from `gain * other + offset` by at
@@ -148,8 +144,7 @@ public struct Thumbnail: Hashable, Sendable {
   private func isClose(
     to other: Thumbnail, gain: Float, offset: SIMD3<Float>, most: Float, mean: Float
   ) -> Bool {
-    // Blocks differ no more than their cells do on average, which rules out nearly every pair
-    // with a few instructions.
+    // Blocks differ no more than their cells do on average.
     let brightness = offset.sum() / 3
     var coarseSums = SIMD8<Float>.zero
     for place in 0..<16 {

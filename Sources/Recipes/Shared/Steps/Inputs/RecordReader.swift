@@ -1,5 +1,6 @@
 import ComdCoordinatorRuntime
 package import ComdData
+import ComdFormats
 package import ComdMessages
 import ComdStore
 
@@ -39,9 +40,15 @@ package struct RecordReader: Sendable {
     var total = 0
     var batch: [Result<Record, DataProblem>] = []
     var imageBytes = 0
+    // Many records may name the same file, which is looked at once.
+    var images: [FileName: Result<Digest, DataProblem.Kind>] = [:]
     func flush(_ skipped: inout SkippedRecords) throws {
       let names = batch.flatMap { (try? $0.get())?.images ?? [] }
-      let images = fileDigests.digests(ofImages: names, in: folder)
+      let new = names.filter { images[FileName($0)] == nil }
+      images.merge(fileDigests.digests(ofImages: new, in: folder)) { $1 }
+      defer {
+        for name in new where DataURL.matches(name) { images[FileName(name)] = nil }
+      }
       for result in batch {
         do {
           let record = try result.get()
