@@ -17,8 +17,8 @@ import time
 import shapes
 import timing
 
-# The seconds of SmolVLM-256M on one Ice Lake core, from the costs in a report of default_run.py.
-SECONDS = {"encode": 0.7, "answer": 0.1, "train-image": 0.2, "train-answer": 0.05}
+# The seconds of SmolVLM-256M on one Ice Lake thread, from the costs in a report of default_run.py.
+SECONDS = {"encode": 0.85, "answer": 0.04, "train-image": 0.3, "train-answer": 0.08}
 # Its projector and its adapters.
 TRAINED_PARAMETERS = 11_962_368
 
@@ -40,7 +40,14 @@ def run(options: argparse.Namespace, folder: pathlib.Path, url: str, workers: in
         start = time.monotonic()
         timing.measure(
             *(options.comd, "coordinator", "--config", out / "cluster.yaml", "--dir", out / "run"),
-            *("--teacher", url, "--student", folder / "models/student", "--images", folder / "shapes"),
+            *(
+                "--teacher",
+                url,
+                "--student",
+                folder / "models/student",
+                "--images",
+                folder / "shapes",
+            ),
             *("--instructions", folder / "shapes/questions.jsonl", "--set", "finetune.lora=true"),
             *("--max-teacher-requests", options.limit),
         )
@@ -76,7 +83,9 @@ def main() -> None:
     with shapes.serving(shapes.Teacher(folder)) as url:
         for workers in options.workers * options.rounds:
             seconds[workers].append(run(options, folder, url, workers))
-            network[workers] = options.scale * network_seconds(options.comd, folder / "out/run", workers)
+            network[workers] = options.scale * network_seconds(
+                options.comd, folder / "out/run", workers
+            )
             print(f"{workers} workers: {seconds[workers][-1]:.0f} s", flush=True)
 
     def speedup(workers: int, added: float) -> str:

@@ -65,7 +65,9 @@ def main() -> None:
     bench.write_instructions(instructions, bench.benchmark.starting_questions)
     inputs = ["--images", bench.images, "--instructions", instructions, *sys.argv[split + 1 :]]
     binaries = ({"before": options.before} if options.before else {}) | {"after": options.comd}
-    names = {(seed, side): f"{options.name}-{side}-{seed}" for seed in options.seeds for side in binaries}
+    names = {
+        (seed, side): f"{options.name}-{side}-{seed}" for seed in options.seeds for side in binaries
+    }
 
     teacher = SlowTeacher(list_stand_in.ListStandIn(bench.teacher), options.latency)
     with stand_in.serving(teacher, bench.port) as url:
@@ -76,7 +78,9 @@ def main() -> None:
     for key, name in names.items():
         if options.questions != "none":
             questions = getattr(bench.benchmark, f"{options.questions}_questions")
-            answers = bench.grade(bench.work / name / "student", questions, f"{name}-{options.questions}")
+            answers = bench.grade(
+                bench.work / name / "student", questions, f"{name}-{options.questions}"
+            )
             results[key]["accuracy"] = workbench.accuracy(answers)
         print(name, json.dumps(results[key]), flush=True)
     for figure in RATIOS if options.before else ():

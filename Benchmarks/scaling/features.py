@@ -52,7 +52,14 @@ def commands(images: int, url: str) -> dict[str, list[object]]:
         "report": ["report", "--dir", "out/open"],
         "export answers": ["export", "--dir", "out/open", "--answers", "--out", "out/dataset"],
         "export ONNX": ["export", classifier, "--out", "out/student.onnx"],
-        "eval": ["eval", "shapes/questions.jsonl", "--model", "models/teacher", "--answers", "out/eval"],
+        "eval": [
+            "eval",
+            "shapes/questions.jsonl",
+            "--model",
+            "models/teacher",
+            "--answers",
+            "out/eval",
+        ],
         "predict, classifier": ["predict", classifier, "shapes/images", "--out", "out/1.jsonl"],
         "predict, VLM": ["predict", vlm, "shapes/images", "--out", "out/2.jsonl"],
     }

@@ -154,8 +154,11 @@ extension Method {
     var openLists: [Bool: Int] = [:]
     var imagesTaken = 0
     var remaining = limit ?? .max
+    // A few sources may be repeated for every image.
+    var suitsList: [InstructionID: Bool] = [:]
     for source in sources {
-      let includesAnswer = withAnswers && source.suitsAnswerList
+      let includesAnswer = withAnswers && (suitsList[source.id] ?? source.suitsAnswerList)
+      suitsList[source.id] = includesAnswer
       let capacity = includesAnswer ? answersPerRequest : instructionsPerRequest
       let answerRequests = includesAnswer ? 0 : 1
       if source.fitsInList, remaining >= answerRequests, let list = openLists[includesAnswer],

@@ -17,7 +17,7 @@ private func differInContent(_ texts: [[[String]]]) -> Bool {
 
 /// The content words of each sentence.
 private func sentences(of text: String) -> [[String]] {
-  text.split { $0.isNewline || ".?!。？！".contains($0) }.map { contentWords(of: String($0)) }
+  text.split { $0.isNewline || $0.isOne(of: ".?!。？！") }.map { contentWords(of: String($0)) }
 }
 
 /// Detects near-duplicate instructions about the same image.

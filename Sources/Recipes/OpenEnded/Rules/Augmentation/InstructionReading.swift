@@ -52,7 +52,7 @@ func documentStart(in reply: String) -> String.Index? {
   reply.indices.first { index in
     guard "{[".contains(reply[index]) else { return false }
     let lead = reply[..<index].reversed().drop { $0 == " " }
-    let isSetOff = lead.first.map { $0.isNewline || ":`".contains($0) } ?? true
+    let isSetOff = lead.first.map { $0.isNewline || $0.isOne(of: ":`") } ?? true
     let next = reply[index...].dropFirst().first { !$0.isWhitespace }
     return (isSetOff || lead.starts(with: "```json".reversed()))
       && next.map("\"'{".contains) == true
@@ -112,7 +112,7 @@ private func listItems(in text: String, like sources: [String]) -> [Int: [String
 
 /// Splits a line such as `2. text`, `(2) text`, `### Question 2` or `| 2 | text |`.
 func numbered(_ line: String) -> (number: Int, rest: String)? {
-  let start = line.replacing("**", with: "").drop { "#-•| (".contains($0) }
+  let start = line.replacing("**", with: "").drop { $0.isOne(of: "#-•| (") }
   let label = start.prefix { $0.isLetter || $0 == " " }
   let labelWords = words(of: String(label))
   guard label.count <= 20, labelWords.allSatisfy(InstructionWords.itemLabels.contains) else {
@@ -139,7 +139,7 @@ private func lines(ofItem text: String) -> [String] {
 /// A line without its number or bullet. The cells of a table, and both sides of an arrow, are
 /// separate parts.
 func parts(ofLine line: String) -> [String] {
-  let bullet = line.prefix { "-•*+>#".contains($0) }
+  let bullet = line.prefix { $0.isOne(of: "-•*+>#") }
   let hasBullet = line.dropFirst(bullet.count).first == " "
   let text = numbered(line)?.rest ?? String(line.dropFirst(hasBullet ? bullet.count : 0))
   let cells = line.hasPrefix("|") ? text.split(separator: "|") : [text[...]]
@@ -219,10 +219,11 @@ private func splitLabel(_ text: String, like source: String) -> (label: [String]
 /// Drops what follows a question, unless it is a further question or says how to answer.
 private func withoutAnswer(_ text: String, like source: String) -> String {
   var kept = text[...]
-  for label in InstructionWords.answerLabels where !source.contains(label) {
-    guard let range = kept.firstRange(of: label) else { continue }
+  let hasColon = text.contains { $0.isOne(of: ":：") }
+  for label in InstructionWords.answerLabels where hasColon {
+    guard let range = kept.firstRange(of: label), !source.contains(label) else { continue }
     kept = kept[..<range.lowerBound]
-    while let last = kept.last, " (（[-–—*_".contains(last) { kept.removeLast() }
+    while let last = kept.last, last.isOne(of: " (（[-–—*_") { kept.removeLast() }
   }
   var result = ""
   for sentence in sentences(of: kept) {
@@ -242,12 +243,12 @@ func sentences(of text: Substring) -> [String] {
   var sentences = [""]
   var isAtEnd = false
   for character in text {
-    let isFullWidthEnd = sentences[sentences.count - 1].last.map("。？！".contains) == true
-    if isAtEnd, character == " " || isFullWidthEnd && !"」”".contains(character) {
+    let isFullWidthEnd = sentences[sentences.count - 1].last?.isOne(of: "。？！") == true
+    if isAtEnd, character == " " || isFullWidthEnd && !character.isOne(of: "」”") {
       sentences.append("")
     }
-    let closesSentence = "\"”*»".contains(character) && text.first.map("\"“*«".contains) == true
-    isAtEnd = ".?!。？！".contains(character) || isAtEnd && closesSentence
+    let closesSentence = character.isOne(of: "\"”*»") && text.first?.isOne(of: "\"“*«") == true
+    isAtEnd = character.isOne(of: ".?!。？！") || isAtEnd && closesSentence
     sentences[sentences.count - 1].append(character)
   }
   return sentences
@@ -289,7 +290,7 @@ private func isFormatInstruction(_ text: String, of source: String) -> Bool {
   guard let range = source.firstRange(of: trimmed(text)), range.lowerBound > source.startIndex
   else { return false }
   let previous = source[..<range.lowerBound].last { $0 != " " }
-  let beginsSentence = previous.map { $0.isNewline || ".?!。？！".contains($0) } == true
+  let beginsSentence = previous.map { $0.isNewline || $0.isOne(of: ".?!。？！") } == true
   return beginsSentence && text.count > 4 && !hasQuestionMark(text)
 }
 
@@ -324,4 +325,12 @@ func withoutMarks(_ text: String) -> String {
     if !inside.contains(open), !inside.contains(close) { return withoutMarks(trimmed(inside)) }
   }
   return text
+}
+
+extension Character {
+  /// Like `marks.contains(self)` for marks of one scalar each, without the cost of splitting them
+  /// into characters.
+  func isOne(of marks: String) -> Bool {
+    unicodeScalars.count == 1 && marks.unicodeScalars.contains(unicodeScalars.first!)
+  }
 }

@@ -140,7 +140,7 @@ private struct Pair {
       item.isComplete && place == item.lines.count - 1 && labelCount(in: item.lines[place]) == 1
       && !leavesOpen(before)
     var question = before.replacing("**", with: "")[...]
-    while let last = question.last, " (（[|-–—→>*_".contains(last) { question.removeLast() }
+    while let last = question.last, last.isOne(of: " (（[|-–—→>*_") { question.removeLast() }
     self.init(
       number: item.number, question: item.lines[..<place] + [String(question)],
       answer: isCertain ? usableLine(after) : nil)
@@ -192,9 +192,9 @@ private func leavesOpen(_ text: String) -> Bool {
   let parts = withoutBullet(text).split(separator: "**", omittingEmptySubsequences: false)
   let plain = parts.joined()
   let isUnpaired = "*_`\"".contains { mark in !plain.count { $0 == mark }.isMultiple(of: 2) }
-  let lastBracket = plain.last { "()（）[]{}“”".contains($0) }
-  return parts.count.isMultiple(of: 2) || isUnpaired || plain.contains { "|<".contains($0) }
-    || lastBracket.map { "(（[{“".contains($0) } == true
+  let lastBracket = plain.last { $0.isOne(of: "()（）[]{}“”") }
+  return parts.count.isMultiple(of: 2) || isUnpaired || plain.contains { $0.isOne(of: "|<") }
+    || lastBracket.map { $0.isOne(of: "(（[{“") } == true
 }
 
 /// What follows the number with which a line begins, such as `2.`, `(2)` or `**2.**`.

@@ -57,7 +57,7 @@ private func unnumberedItems(in lines: [String]) -> [TextItem] {
   var items: [TextItem] = []
   for line in lines {
     let text = withoutBullet(line)
-    let opening = text.prefix { !"?？؟".contains($0) }
+    let opening = text.prefix { !$0.isOne(of: "?？؟") }
     let isSkipped = isSkipMark(text) && !text.contains(":")
     if isSkipped || hasQuestionMark(text) && !isChatter(String(opening)) {
       items.append(TextItem(number: items.count + 1, lines: []))
@@ -68,7 +68,7 @@ private func unnumberedItems(in lines: [String]) -> [TextItem] {
 }
 
 func withoutBullet(_ line: String) -> String {
-  let bullet = line.prefix { "-•*+>#".contains($0) }
+  let bullet = line.prefix { $0.isOne(of: "-•*+>#") }
   let rest = line.dropFirst(bullet.count)
   return !bullet.isEmpty && rest.first == " " ? String(rest.dropFirst()) : line
 }
