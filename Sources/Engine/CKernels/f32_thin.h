@@ -19,8 +19,13 @@ INLINE void thin_tile(
   // A cache line of each row at a time, so that the addresses are constant offsets.
   for (; !transposed && p + LANES <= depth; p += LANES) {
     const float *lines[THIN_ROWS];
-    INTERLEAVED(rows, lines[j] = a + j * lda + p; __asm__("" : "+r"(lines[j])))
-    INTERLEAVED(rows, __builtin_prefetch(lines[j] + THIN_ROWS * lda, 0, 2))
+#pragma clang loop unroll(full)
+    for (int j = 0; j < rows; j++) {
+      lines[j] = a + j * lda + p;
+      // Keeps the compiler from deriving each address from `lda` again.
+      __asm__("" : "+r"(lines[j]));
+      __builtin_prefetch(lines[j] + THIN_ROWS * lda, 0, 2);
+    }
 #pragma clang loop unroll(full)
     for (int t = 0; t < LANES; t++) {
       const v16 columns = load16(b + (p + t) * LANES, LANES);

@@ -1,4 +1,6 @@
 import ClusterFixtures
+import ComdClients
+import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdData
 import ComdMessages
