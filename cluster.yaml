@@ -17,7 +17,7 @@ models:
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
     # chat_template: own
     # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
-    # run keeps its first choice. See docs/models.md. One of: auto, f32, bf16, int8, w8a8.
+    # run keeps its first choice. See docs/models.md. One of: auto, f32, bf16, int8, w8a8, w16a16.
     # precision: auto
     # Downscale this model's images to at most this many pixels on the longer side, or keep the
     # `original` size. With auto, that is 512 if the answers are classes, and otherwise 1024.
@@ -50,7 +50,7 @@ models:
     # if it has those special tokens, and otherwise to vicuna_v1 (a student to vicuna_v1_stop).
     # chat_template: own
     # With auto, it is the fastest precision of about equal accuracy on the coordinator's CPU. A
-    # run keeps its first choice. See docs/training.md. One of: auto, f32, bf16, w8a8.
+    # run keeps its first choice. See docs/training.md. One of: auto, f32, bf16, w8a8, w16a16.
     # precision: auto
     # The longer side of the student's images, or `original`. With auto, comd measures which
     # resolution the student needs. With task.prompt, 512:padded pads the images instead of
@@ -289,8 +289,8 @@ finetune:
   # vision-and-projector.
   # trainable: projector-and-language
   # The number of samples in a step, over all workers. Default: 8 for a task; otherwise 16, but
-  # under a limit below 10000 requests 2 with lists of answers, and 4 without; with device, at
-  # least 2 for each virtual rank; 16 with the preset paper.
+  # 2 with lists of answers and 4 without, if the batch grows by default or the limit is below
+  # 10000 requests; with device, at least 2 for each virtual rank; 16 with the preset paper.
   # batch_size:
   # The number of passes over the training data. Default: 1, but for instructions without lists
   # of answers, under a limit below 10000 requests: 2 for one iteration, and 3 for selection by
@@ -317,8 +317,8 @@ finetune:
   # max_grad_norm: 1.0
   # The number of data-parallel shards of each batch. It is fixed, so that results do not depend
   # on the number of workers. Use at least the largest number of workers. Default: 4 for a task;
-  # otherwise 2 under a limit below 10000 requests, or else 16; with device, one for each
-  # device, or 4 for `comd coordinator`; 16 with the preset paper.
+  # otherwise 16, but 2 if the batch grows by default or the limit is below 10000 requests; with
+  # device, one for each device, or 4 for `comd coordinator`; 16 with the preset paper.
   # virtual_ranks:
   # The number of steps between two checkpoints.
   # save_steps: 50
@@ -332,6 +332,12 @@ finetune:
   # With LoRA, the learning rate of the projector. Default: 1e-4 for a task, at most 1e-4 with
   # replay, and otherwise the learning rate.
   # projector_learning_rate:
+  # The batch size and the virtual ranks are doubled, up to this batch size, as long as an epoch
+  # keeps 250 steps. The learning rate grows with the square root of that factor, to at most
+  # twice its value. Default: 64 for instructions with LoRA on the native engine, unless you set
+  # finetune.batch_size, finetune.virtual_ranks or finetune.learning_rate; 16 with the preset
+  # paper.
+  # max_batch_size:
   # Whether training stops when the validation loss no longer falls. Default: true without
   # engine.train.
   # early_stopping:
