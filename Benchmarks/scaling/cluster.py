@@ -9,7 +9,6 @@ import argparse
 import contextlib
 import json
 import pathlib
-import re
 import shutil
 import subprocess
 import time
@@ -56,13 +55,13 @@ def run(options: argparse.Namespace, folder: pathlib.Path, url: str, workers: in
 
 def network_seconds(comd: pathlib.Path, run: pathlib.Path, workers: int) -> float:
     """The time in which gigabit Ethernet would carry all steps of a run of SmolVLM-256M."""
-    plan = re.search(r"(\d+) samples in batches of (\d+)", (run / "coordinator.log").read_text())
-    assert plan, "a finished run has logged its training plan"
-    samples, batch = int(plan[1]), int(plan[2])
+    iterations = json.loads((run / "report.json").read_text())["iterations"]
+    steps: int = sum(iteration["tuning"]["steps"] for iteration in iterations)
+    # This is an upper bound if the batch is too small for all workers.
     command = [f"{comd}-dev", "plan", "--json", "--gigabits=1", f"--workers={workers}"]
-    command += [f"--parameters={TRAINED_PARAMETERS}", f"--virtual-ranks={batch}"]
+    command += [f"--parameters={TRAINED_PARAMETERS}", f"--virtual-ranks={workers}"]
     (traffic,) = json.loads(subprocess.check_output(command))
-    return -(-samples // batch) * float(traffic["sending_seconds"])
+    return steps * float(traffic["sending_seconds"])
 
 
 def main() -> None:

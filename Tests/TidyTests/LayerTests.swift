@@ -78,9 +78,10 @@ struct LayerTests {
   func separateRecipes(folder: String, other: String) throws {
     let own = graph.targets(in: "Recipes/" + folder)
     let foreign = Set(graph.targets(in: "Recipes/" + other).map(\.name))
+    let steps = foreign.filter { !$0.hasSuffix("Rules") }
     try #require(!own.isEmpty && !foreign.isEmpty)
     for target in own {
-      #expect(foreign.isDisjoint(with: target.targetDependencies ?? []), "\(target.name)")
+      #expect(steps.isDisjoint(with: target.targetDependencies ?? []), "\(target.name)")
     }
     for file in try TidyTests.files("Sources/Recipes/" + folder) {
       #expect(

@@ -16,6 +16,10 @@ struct SleepingWorker: AsyncParsableCommand {
     discussion: """
       It sleeps for the difference, so that many workers can share a few cores. All times are in \
       seconds. Benchmarks/scaling/cluster.py starts these workers.
+
+      Example:
+        comd-dev bench sleeping-worker --access w1.access --dir w1 \\
+          --encode 0.85 --answer 0.04 --train-image 0.3 --train-answer 0.08
       """)
 
   @Option(help: "The worker's access file.")
@@ -103,7 +107,7 @@ private final class PacedObjective: TrainingObjective {
       let seconds =
         Double(samples.count) * (times.encode + times.trainImage)
         + Double(loss.tokens) / 2 * times.trainAnswer
-      Thread.sleep(until: start + seconds)
+      usleep(UInt32(1e6 * max(0, seconds + start.timeIntervalSinceNow)))
     }
     let loss = try objective.gradient(of: samples, step: step, into: gradient) {
       range, part, loss in

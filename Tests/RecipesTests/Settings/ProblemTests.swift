@@ -209,7 +209,8 @@ struct ProblemTests {
       data: { instructions: i.json, images: i }
       """)
     #expect(found.map(\.key) == ["models.student.precision"])
-    #expect(found.first.map { "\($0)".contains("auto, or one of: f32, bf16, w8a8;") } == true)
+    #expect(
+      found.first.map { "\($0)".contains("auto, or one of: f32, bf16, w8a8, w16a16;") } == true)
   }
 
   @Test(

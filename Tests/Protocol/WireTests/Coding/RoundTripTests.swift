@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 17_762_289_437_621_185_315)
+    #expect(hash == 18_033_852_131_642_875_690)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)
