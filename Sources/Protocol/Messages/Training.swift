@@ -73,7 +73,7 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   }
 
   /// A larger batch must leave an epoch this many steps. With half as many, a student with LoRA was
-  /// three points less accurate.
+  /// three points less accurate, in one run at the same learning rate.
   public static let epochStepsMin = 250
 
   /// These arguments with a batch that suits `samples` samples. It is doubled, together with the
