@@ -84,7 +84,8 @@ extension Decoder {
       d, state.attentionOutput, layer.attentionOutputNorm, gradient.tensors?.attentionOutputNorm)
     back(
       .output, of: index, state.attentionValues, dy: dOutput, dx: dAttended, gradient, state.narrow)
-    let (key, value) = (inKeyRows(state.key, pass), inKeyRows(state.value, pass))
+    let key = inKeyRows(state.key, pass)
+    let value = inKeyRows(state.value, pass)
     let dRepeated = [dKey, dValue].map { pass.keyTokens == nil ? $0 : arena.floats(key.count) }
     ComdKernels.attentionBackward(
       dq: dQuery, dk: dRepeated[0], dv: dRepeated[1], dOut: dAttended, out: state.attentionValues,
