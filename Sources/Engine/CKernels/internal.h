@@ -53,7 +53,7 @@ static inline size_t ck_w8a8_row_bytes(const ck_matmul_args *args) {
   return CK_W8A8_BLOCK + ck_code_bytes(args->k, args->integers);
 }
 
-/// An activation that is multiplied apart from its row: see w8a8_matmul.h.
+/// An activation that is multiplied apart from its row: see w8a8_operands.h.
 typedef struct {
   /// Its quad of terms, of which the other three are 0.
   int32_t codes;

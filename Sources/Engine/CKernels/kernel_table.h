@@ -29,6 +29,8 @@
 #include "int8_matmul.h"
 
 #include "w16a16.h"
+#include "w8a8_operands.h"
+
 #include "w8a8_matmul.h"
 
 #include "attention.h"

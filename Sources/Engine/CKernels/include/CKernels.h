@@ -66,7 +66,7 @@ typedef struct {
   uint8_t *panels; // written by `ck_quantized_place`
 } ck_quantized;
 
-/// The integers of a matmul with one scale for each row of A and of W: see w8a8_matmul.h.
+/// The integers of a matmul with one scale for each row of A and of W: see w8a8_operands.h.
 typedef enum { CK_NO_INTEGERS, CK_W8A8, CK_W8A8_NARROW, CK_W16A16 } ck_integers;
 
 /// C (m, n) = op(A) · op(B), or += with `accumulate`, or + bias.
