@@ -167,10 +167,17 @@ public struct ChunkSchedule: Sendable {
   }
 
   /// The reachable members that are due to be polled for their chunks.
+  ///
+  /// Nobody is polled about a blob of one chunk: a member that lacks it refuses the request. Polls
+  /// about thousands of images would otherwise arrive faster than they are answered.
   public mutating func surveys(at now: Moment, reachable: (String) -> Bool) -> [String] {
     members.filter { name in
       let source = Source.member(name)
       guard let state = sources[source], state.has?.isWhole != true, reachable(name) else {
+        return false
+      }
+      if here.chunkCount == 1 {
+        sources[source]?.has = ChunkSet(all: 1)
         return false
       }
       if let last = state.surveyedAt, now - last < Self.surveyEvery { return false }

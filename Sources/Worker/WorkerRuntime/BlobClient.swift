@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdBlobStore
 import ComdMessages
 import ComdPlatform
@@ -103,9 +104,13 @@ actor BlobClient {
   }
 
   /// Fetches many blobs, at most `fetchedAtOnce` at a time.
+  ///
+  /// Each worker has its own order, so that workers that start together can serve each other.
   nonisolated func fetch(_ blobs: Set<Digest>) async throws {
+    var random = SeededRandom(seed: Digest(hashing: Array(peering.name.utf8)).words.0)
+    let ordered = random.shuffled(blobs.sorted())
     try await withThrowingTaskGroup(of: Void.self) { group in
-      for (index, blob) in blobs.sorted().enumerated() {
+      for (index, blob) in ordered.enumerated() {
         if index >= Self.fetchedAtOnce { try await group.next() }
         group.addTask { try await self.fetch(blob) }
       }
@@ -206,7 +211,7 @@ actor BlobClient {
       }
       pump(blob)
     case (.refused(_, let blob, _), .member):
-      // The member has evicted the blob in the meantime.
+      // The member has not received the blob yet, or has evicted it.
       downloads[blob]?.course?.schedule.lost(source)
       pump(blob)
     case (.found(_, let blob, let size, let sources), .coordinator):

@@ -6,16 +6,15 @@ import Testing
 struct BlobTrackerTests {
   private let blob = Digest(words: (1, 2, 3, 4))
 
-  @Test("the coordinator sends a small blob twice; after that, workers that have it do")
+  @Test("the coordinator sends a small blob twice; after that, its holders do in turn")
   func small() {
     var tracker = BlobTracker()
     #expect(tracker.want(blob, isSmall: true, by: "w1") == .coordinator)
     #expect(tracker.want(blob, isSmall: true, by: "w2") == .coordinator)
-    #expect(tracker.want(blob, isSmall: true, by: "w3") == .workers(["w1", "w2"]))
-    tracker.left("w1")
-    tracker.left("w2")
-    tracker.left("w3")
-    #expect(tracker.want(blob, isSmall: true, by: "w4") == .coordinator)
+    #expect(tracker.want(blob, isSmall: true, by: "w3") == .workers(["w1"]))
+    #expect(tracker.want(blob, isSmall: true, by: "w4") == .workers(["w2"]))
+    for number in 1...4 { tracker.left("w\(number)") }
+    #expect(tracker.want(blob, isSmall: true, by: "w5") == .coordinator)
   }
 
   @Test("a large blob comes from up to four workers that have or fetch it, evenly balanced")

@@ -123,6 +123,21 @@ struct BlobSharingTests {
     }
   }
 
+  @Test("reaches all of them among hundreds of small ones, which they fetch at the same time")
+  func manySmall() async throws {
+    let origin = try Origin()
+    let blobs = Set(try (0..<200).map { try origin.blobs.put(Array("image \($0)".utf8)) })
+    let peers = try (1...6).map { try Peer("w\($0)", of: origin) }
+    try await run(origin, peers) {
+      try await withThrowingTaskGroup { group in
+        for peer in peers { group.addTask { try await peer.client.fetch(blobs) } }
+        try await group.waitForAll()
+      }
+      for peer in peers { #expect(blobs.allSatisfy(peer.cache.has)) }
+    }
+    #expect(origin.complaints.said.withLock { $0 } == [])
+  }
+
   @Test("is fetched from peers, even if the coordinator no longer has it")
   func members() async throws {
     let origin = try Origin()

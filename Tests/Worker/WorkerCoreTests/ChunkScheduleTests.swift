@@ -48,6 +48,18 @@ struct ChunkScheduleTests {
         == [Ask(source: .member("w1"), chunk: 0), Ask(source: .coordinator, chunk: 6)])
   }
 
+  @Test("are requested without a poll if there is only one, and from the coordinator if refused")
+  func single() {
+    var schedule = schedule(1)
+    schedule.add("w1", at: .zero)
+    #expect(schedule.surveys(at: .zero) { _ in false }.isEmpty)
+    #expect(schedule.asks(at: .zero).isEmpty)
+    #expect(schedule.surveys(at: second(0.1)) { _ in true }.isEmpty)
+    #expect(schedule.asks(at: second(0.1)) == [Ask(source: .member("w1"), chunk: 0)])
+    schedule.lost(.member("w1"))
+    #expect(schedule.asks(at: second(0.2)) == [Ask(source: .coordinator, chunk: 0)])
+  }
+
   @Test("come from the coordinator when a member does not report its chunks")
   func silent() {
     var schedule = schedule(10)

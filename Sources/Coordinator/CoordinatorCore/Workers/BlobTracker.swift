@@ -37,12 +37,13 @@ public struct BlobTracker: Sendable {
   public mutating func want(_ blob: Digest, isSmall: Bool, by name: String) -> Way {
     var entry = touch(blob)
     let others = entry.holders.filter { $0 != name }
-    let named = Array(others.prefix(blobSourcesMax))
+    // A small blob is one chunk, so further sources would only cost messages.
+    let named = Array(others.prefix(isSmall ? 1 : blobSourcesMax))
     let isCopied = isSmall && (entry.copies < Self.copiesOfSmall || named.isEmpty)
     if isCopied {
       entry.copies += 1
     } else {
-      entry.holders = others.dropFirst(blobSourcesMax) + named
+      entry.holders = others.dropFirst(named.count) + named
     }
     add(name, to: &entry)
     entries[blob] = entry
