@@ -26,8 +26,12 @@ def run(options: argparse.Namespace, folder: pathlib.Path, url: str, workers: in
     """The seconds from the coordinator's start to its verdict, in a run in `folder / "out"`."""
     out = folder / "out"
     shutil.rmtree(out, ignore_errors=True)
-    timing.measure(options.comd, "init", "--dir", out, "--workers", workers)
-    (out / "cluster.yaml").write_text("coordinator: { dashboard: none }\n")
+    settings = [
+        f"--set=coordinator.control=tcp://127.0.0.1:{options.port}",
+        f"--set=coordinator.bulk=tcp://127.0.0.1:{options.port + 1}",
+        "--set=coordinator.dashboard=none",
+    ]
+    timing.measure(options.comd, "init", "--dir", out, "--workers", workers, *settings)
     sleeps = [f"--{name}={seconds * options.scale}" for name, seconds in SECONDS.items()]
     with contextlib.ExitStack() as stack:
         for number in range(1, workers + 1):
@@ -73,6 +77,7 @@ def main() -> None:
     parser.add_argument("--workers", type=int, nargs="+", default=[1, 8, 16])
     parser.add_argument("--scale", type=float, default=1, help="multiplies all sleeps")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--port", type=int, default=7610, help="the first of the coordinator's two")
     options = parser.parse_args()
     folder = options.work.resolve() / str(options.images)
     shapes.write_inputs(options.comd, folder, options.images)

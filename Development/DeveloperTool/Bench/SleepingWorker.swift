@@ -54,15 +54,20 @@ private final class Pace: EngineWrapper {
 
   func wrap(_ backend: any Backend) -> any Backend { PacedBackend(backend: backend, pace: self) }
 
-  func wrap(_ objective: any TrainingObjective) -> any TrainingObjective {
-    PacedObjective(objective, times: times)
+  func wrap(_ objective: any TrainingObjective, images: [[Digest]]) -> any TrainingObjective {
+    PacedObjective(objective, images: images, pace: self)
+  }
+
+  /// The seconds to encode those of the images that this worker has not seen yet.
+  func encode(_ images: [Digest]) -> Double {
+    times.encode * Double(encoded.withLock { known in images.count { known.insert($0).inserted } })
   }
 
   /// When a request that arrives now is answered.
   func end(ofRequestAbout images: [Digest]) -> ContinuousClock.Instant {
-    let new = encoded.withLock { known in images.count { known.insert($0).inserted } }
+    let seconds = encode(images) + times.answer
     return freeAt.withLock { freeAt in
-      freeAt = max(freeAt, .now) + .seconds(Double(new) * times.encode + times.answer)
+      freeAt = max(freeAt, .now) + .seconds(seconds)
       return freeAt
     }
   }
@@ -82,14 +87,15 @@ private struct PacedBackend: Backend {
   }
 }
 
-/// It encodes each sample's image anew, because a worker rarely gets the same image twice.
 private final class PacedObjective: TrainingObjective {
   private let objective: any TrainingObjective
-  private let times: SleepingWorker
+  private let images: [[Digest]]
+  private let pace: Pace
 
-  init(_ objective: any TrainingObjective, times: SleepingWorker) {
+  init(_ objective: any TrainingObjective, images: [[Digest]], pace: Pace) {
     self.objective = objective
-    self.times = times
+    self.images = images
+    self.pace = pace
   }
 
   var weights: FloatBuffer { objective.weights }
@@ -102,11 +108,11 @@ private final class PacedObjective: TrainingObjective {
     throws -> LossSum
   {
     let start = Date()
+    let forImages =
+      pace.encode(samples.flatMap { images[$0] }) + Double(samples.count) * pace.times.trainImage
     func wait(for loss: LossSum) {
       // An answer of one token has a second one, which ends it.
-      let seconds =
-        Double(samples.count) * (times.encode + times.trainImage)
-        + Double(loss.tokens) / 2 * times.trainAnswer
+      let seconds = forImages + Double(loss.tokens) / 2 * pace.times.trainAnswer
       usleep(UInt32(1e6 * max(0, seconds + start.timeIntervalSinceNow)))
     }
     let loss = try objective.gradient(of: samples, step: step, into: gradient) {

@@ -36,7 +36,9 @@ struct TrainingLoader: Sendable {
       let student = try await library.student(plan.model, plan.arguments, on: compute)
       objective = try nativeObjective(student, samples, plan.arguments, pin, on: compute)
     }
-    let state = TrainingState(plan: plan, wrapper?.wrap(objective) ?? objective)
+    let wrapped = wrapper?.wrap(
+      objective, images: samples.filter { !$0.isValidation }.map(\.images))
+    let state = TrainingState(plan: plan, wrapped ?? objective)
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {
       try await SavedState(checkpoint, blobs).restore(state.weights, blobs)
@@ -56,9 +58,14 @@ struct TrainingLoader: Sendable {
         images: encoded.images.map { modelImage($0, model.imageProcessor, pin) },
         prefix: encoded.prefix, branches: encoded.branches)
     }
-    return try NativeObjective(
-      model, arguments, inputs: samples.filter { !$0.isValidation }.map(input),
-      validation: samples.filter(\.isValidation).map(input), compute: compute)
+    func inputs(isValidation: Bool) -> [NativeObjective.Input] {
+      samples.filter { $0.isValidation == isValidation }.map { sample in { try input(sample) } }
+    }
+    // A chat template that does not fit the model fails here, and not in a step.
+    _ = try input(samples[0])
+    return NativeObjective(
+      model, arguments, inputs: inputs(isValidation: false),
+      validation: inputs(isValidation: true), compute: compute)
   }
 
   /// The moments and master weights of a shard at the start of training or at a checkpoint.

@@ -39,25 +39,29 @@ package protocol TrainingObjective: AnyObject {
 /// Stands between a worker and its engine. A benchmark makes a tiny model as slow as a real one.
 package protocol EngineWrapper: Sendable {
   func wrap(_ backend: any Backend) -> any Backend
-  func wrap(_ objective: any TrainingObjective) -> any TrainingObjective
+  /// - Parameter images: those of each training sample.
+  func wrap(_ objective: any TrainingObjective, images: [[Digest]]) -> any TrainingObjective
 }
 
 /// Training with the native engine.
 final class NativeObjective: TrainingObjective {
+  /// Tokenizes a sample when it is used, because each worker of a cluster uses only a few of them.
+  typealias Input = () throws -> TrainingInput
+
   let model: Model
   let weights: FloatBuffer
   /// The model's digest and the kernel set determine the layout.
   let layout: UInt64 = 0
   private let arguments: TrainingArguments
   private let trainer: Trainer
-  private let inputs: [TrainingInput]
-  private let validation: [TrainingInput]
+  private let inputs: [Input]
+  private let validation: [Input]
 
   /// - Parameter model: with the arguments' LoRA adapters. Training modifies it in place, so
   ///   nothing else may use it.
   init(
-    _ model: Model, _ arguments: TrainingArguments, inputs: [TrainingInput],
-    validation: [TrainingInput] = [], compute: Compute
+    _ model: Model, _ arguments: TrainingArguments, inputs: [Input],
+    validation: [Input] = [], compute: Compute
   ) {
     self.model = model.with(matmul: arguments.precision == .bf16 ? .bf16 : .f32)
     self.arguments = arguments
@@ -83,11 +87,11 @@ final class NativeObjective: TrainingObjective {
   func gradient(of samples: [Int], step: Int, into gradient: FloatBuffer?, finished: Finished?)
     throws -> LossSum
   {
-    try trainer.gradient(of: samples.map { inputs[$0] }, into: gradient, finished: finished)
+    try trainer.gradient(of: samples.map { try inputs[$0]() }, into: gradient, finished: finished)
   }
 
   func validationLoss(of samples: [Int], step: Int) throws -> LossSum {
-    try trainer.loss(of: samples.map { validation[$0] })
+    try trainer.loss(of: samples.map { try validation[$0]() })
   }
 
   func takeWork() -> (cost: WorkCost, skippedAnswers: Int) {

@@ -85,7 +85,8 @@ struct TorchParityTests {
       }
       return TrainingInput(images: pixels, prefix: encoded.prefix, branches: encoded.branches)
     }
-    let native = NativeObjective(model, arguments, inputs: inputs, compute: compute)
+    let native = NativeObjective(
+      model, arguments, inputs: inputs.map { input in { input } }, compute: compute)
     let trainer = try TorchTrainer(folder: path, arguments, on: engine)
 
     // transformers puts other prefixes before the names in a model's files.

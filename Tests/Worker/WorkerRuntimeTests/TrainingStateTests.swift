@@ -23,7 +23,8 @@ extension TrainingState {
     self.init(
       plan: plan,
       NativeObjective(
-        model, plan.arguments, inputs: inputs, validation: validation, compute: compute))
+        model, plan.arguments, inputs: inputs.map { input in { input } },
+        validation: validation.map { input in { input } }, compute: compute))
   }
 
   fileprivate var native: NativeObjective {
