@@ -4,11 +4,10 @@
 /// It recognizes short replies in English, German, French, Spanish and Chinese.
 public func isRefusal(_ reply: String) -> Bool {
   guard reply.utf8.count <= 700 else { return false }
-  let plain = String(reply.lowercased().filter { $0 != "'" && $0 != "’" })
+  let all = wordsBySentence(of: reply)
   // Thanks or an apology may come first.
-  let sentences = plain.split { ".!?\n。！？".contains($0) }.prefix(2)
-    .map { $0.split { !$0.isLetter } }
-  let words = plain.split { !$0.isLetter }
+  let sentences = all.prefix(2)
+  let words = all.flatMap(\.self)
   if sentences.contains(where: lacksImage) { return true }
   // As in "…, but he wears a hat", unlike "…, but I can describe the scene".
   func answersAfterAll(_ rest: ArraySlice<Substring>) -> Bool {
@@ -21,6 +20,25 @@ public func isRefusal(_ reply: String) -> Bool {
   }
   guard let refusal = sentences.first(where: declinesInAnotherLanguage) else { return false }
   return !answersAfterAll(refusal.drop { !RefusalWords.otherVerbs.contains($0) })
+}
+
+/// The runs of letters in each sentence, in lower case and without apostrophes.
+private func wordsBySentence(of text: String) -> [[Substring]] {
+  func endsSentence(_ scalar: Unicode.Scalar) -> Bool {
+    switch scalar {
+    case ".", "!", "?", "\n", "。", "！", "？": true
+    default: false
+    }
+  }
+  func isLetter(_ scalar: Unicode.Scalar) -> Bool {
+    scalar.isASCII
+      ? ("a"..."z").contains(scalar)
+      : scalar.properties.isAlphabetic || scalar.properties.isGraphemeExtend
+  }
+  let plain = Array(text.lowercased().unicodeScalars).filter { $0 != "'" && $0 != "’" }
+  return plain.split(whereSeparator: endsSentence).map { sentence in
+    sentence.split { !isLetter($0) }.map { String(String.UnicodeScalarView($0))[...] }
+  }
 }
 
 /// The words after an opening such as "I'm sorry, but I can't help"; nil if there is none.

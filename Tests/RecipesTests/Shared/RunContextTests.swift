@@ -79,7 +79,7 @@ struct RunContextTests {
     try await bench.start().ask(questions(30))
     let run = try await bench.start()
     var shown: [Stage] = []
-    try await run.ask(questions(200), as: Stage("Asking", unit: "images")) { _ in
+    try await run.ask(questions(200), as: Stage("Asking", unit: "images")) { _, _ in
       if let stage = run.progress.figures.stage { shown.append(stage) }
     }
     #expect(shown.first?.done == 30 && shown.allSatisfy { $0.total == 200 && $0.title == "Asking" })
@@ -168,7 +168,7 @@ struct RunContextTests {
       built += 1
       return "q\(index)"
     }
-    try await bench.start().ask(requests, followedBy: 7) { _ in
+    try await bench.start().ask(requests, followedBy: 7) { _, _ in
       #expect(built <= received + 8)
       received += 1
     }
@@ -265,7 +265,7 @@ struct RunContextTests {
       built += 1
       return "q\(index)"
     }
-    try await bench.start().ask(same) { _ in Issue.record("no result is new") }
+    try await bench.start().ask(same) { _, _ in Issue.record("no result is new") }
     #expect(built == 200)
     try await bench.start().ask(questions(1_000) { $0 < 993 ? "q\($0)" : "other \($0)" })
     #expect(try bench.answers().count { $0.hasPrefix("other") } == 7)

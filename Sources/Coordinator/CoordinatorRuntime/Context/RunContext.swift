@@ -87,8 +87,8 @@ package final class RunContext {
   ///   - maxMissing: how many requests may be without a result if a limit is reached. The default
   ///     is none, or any number if failures are tolerated.
   ///   - followedBy: how many further requests the phase is expected to send.
-  ///   - onResult: called with each result that was not there before, in any order. It is only
-  ///     for messages, because a result may be replaced until this call returns.
+  ///   - onResult: called with the index of each result that was not there before, in any order.
+  ///     The result may still be replaced until this call returns.
   /// - Returns: the limit that has declined some of the requests; nil if none has.
   /// - Throws: `RunFailure` if too many requests are quarantined, or all of them.
   ///   `Budget.End.limit` if too many are missing at a limit.
@@ -96,7 +96,7 @@ package final class RunContext {
   package func ask(
     _ lists: [Requests], as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
     maxMissing: Int? = nil, followedBy dependent: Int = 0,
-    onResult: (GenerationResult) async -> Void = { _ in }
+    onResult: (Int, GenerationResult) async -> Void = { _, _ in }
   ) async throws -> ReachedLimit? {
     var stage = stage
     stage.total = lists.map(\.positions.count).reduce(0, +)
@@ -106,7 +106,7 @@ package final class RunContext {
     )
     stream.dependent = dependent
     while let reply = try await stream.next() {
-      if let result = reply.result { await onResult(result) }
+      if let result = reply.result { await onResult(reply.label.index, result) }
     }
     if toleratesFailures { return stream.limit }
     try await requireAnyResult(of: lists)
@@ -121,7 +121,7 @@ package final class RunContext {
   package func ask(
     _ list: Requests, as stage: Stage = Stage("Answering"), toleratesFailures: Bool = false,
     maxMissing: Int? = nil, followedBy dependent: Int = 0,
-    onResult: (GenerationResult) async -> Void = { _ in }
+    onResult: (Int, GenerationResult) async -> Void = { _, _ in }
   ) async throws -> ReachedLimit? {
     try await ask(
       [list], as: stage, toleratesFailures: toleratesFailures, maxMissing: maxMissing,

@@ -151,10 +151,12 @@ struct Augmentor {
       if iteration == 0, count > ListTrial.pilotLists {
         try await overlap.prefetch(jobs(for: validationRequests, as: .validationInstructions, 0))
       }
+      var reader = ProposalReader(sent)
       try await run.ask(
-        jobs(for: sent, as: array, iteration), as: stage, toleratesFailures: true, maxMissing: 0)
+        jobs(for: sent, as: array, iteration), as: stage, toleratesFailures: true, maxMissing: 0
+      ) { reader.receive($1, at: $0) }
       var scratch = pools
-      let proposals = Array(try self.proposals(of: sent, in: array).joined())
+      let proposals = Array(try self.proposals(of: sent, in: array, reader).joined())
       let decisions = admit(
         proposals, to: &scratch, iteration: iteration, method: method, prompts: prompts)
       return listedAnswers(proposals, decisions, in: scratch)
@@ -171,15 +173,19 @@ struct Augmentor {
   ) async throws {
     let array = JobArray.answeredInstructions(iteration: iteration)
     let requests = planned.within(limit, unansweredFraction: trial.unansweredFraction)
+    var reader = ProposalReader(requests)
     // The lists that a limit allows are worth training on.
     let reached = try await run.ask(
       jobs(for: requests, as: array, iteration), as: Stage("Asking the teacher", unit: "lists"),
-      maxMissing: max(0, requests.count - 1))
+      maxMissing: max(0, requests.count - 1)
+    ) { reader.receive($1, at: $0) }
     if let reached { try run.store.setFact(Fact.reachedLimit, reached.name) }
 
     let replies = try run.store.results(of: array)
     let ended = reached == nil ? requests : requests.filter { replies[$0.index] != nil }
-    try await record(ended, in: array, after: pools, limit: limit, iteration: iteration)
+    try await record(
+      proposals(of: ended, in: array, reader), of: ended, in: array, after: pools, limit: limit,
+      iteration: iteration)
   }
 
   /// Asks the examples that name no image about further images. The augmentor gets the rest.
@@ -213,17 +219,18 @@ struct Augmentor {
       method.withoutAnswerLists, from: pools, limit: limit, iteration: iteration)
     guard try await passesPilot(requests, pools, iteration: iteration) else { return false }
     let array = JobArray.newInstructions(iteration: iteration)
-    try await ask(requests, as: array, iteration)
-    try await record(requests, in: array, after: pools, limit: limit, iteration: iteration)
+    let replies = try await ask(requests, as: array, iteration)
+    try await record(
+      replies, of: requests, in: array, after: pools, limit: limit, iteration: iteration)
     return true
   }
 
   /// Filters the replies to these requests, and records the outcome.
   private func record(
-    _ requests: [AugmentorRequest], in array: JobArray, after pools: Pools, limit: Int?,
-    iteration: Int
+    _ replies: [[Proposal]], of requests: [AugmentorRequest], in array: JobArray,
+    after pools: Pools, limit: Int?, iteration: Int
   ) async throws {
-    let proposals = Array(try proposals(of: requests, in: array).joined())
+    let proposals = Array(replies.joined())
     var next = pools
     let decisions = admit(
       proposals, to: &next, iteration: iteration, method: method, prompts: prompts)
@@ -288,15 +295,17 @@ struct Augmentor {
   }
 
   /// - Returns: the proposals of each request.
-  @discardableResult
   private func ask(
     _ requests: [AugmentorRequest], as array: JobArray, _ iteration: Int, followedBy others: Int = 0
   ) async throws -> [[Proposal]] {
     if requests.isEmpty { return [] }
     let subject = array == .validationInstructions ? "validation questions" : "new instructions"
     let stage = Stage(others > 0 ? "Testing the augmentor" : "Writing " + subject)
-    try await run.ask(jobs(for: requests, as: array, iteration), as: stage, followedBy: others)
-    return try proposals(of: requests, in: array)
+    var reader = ProposalReader(requests)
+    try await run.ask(jobs(for: requests, as: array, iteration), as: stage, followedBy: others) {
+      reader.receive($1, at: $0)
+    }
+    return try proposals(of: requests, in: array, reader)
   }
 
   private func jobs(for requests: [AugmentorRequest], as array: JobArray, _ iteration: Int)
@@ -307,10 +316,12 @@ struct Augmentor {
     }
   }
 
-  private func proposals(of requests: [AugmentorRequest], in array: JobArray) throws -> [[Proposal]]
-  {
+  /// Replies from before a restart have not reached the reader, so they are read on all cores.
+  private func proposals(
+    of requests: [AugmentorRequest], in array: JobArray, _ reader: ProposalReader
+  ) throws -> [[Proposal]] {
     let replies = try run.store.results(of: array)
-    return concurrentMap(requests, chunk: 4) { $0.proposals(in: replies[$0.index]) }
+    return concurrentMap(requests, chunk: 4) { reader.proposals(of: $0, in: replies[$0.index]) }
   }
 
   private func records(of decisions: [Decision], iteration: Int) -> [Record] {

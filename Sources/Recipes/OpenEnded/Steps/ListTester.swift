@@ -1,3 +1,4 @@
+import ComdBasics
 import ComdCoordinatorCore
 import ComdCoordinatorRuntime
 import ComdData
@@ -152,11 +153,16 @@ extension RunStore {
   func listTrial() throws -> ListTrial? { try value(Fact.listTrial) }
 
   /// The skills in which the teacher's own yes-or-no questions mostly have the answer yes.
+  ///
+  /// Every report reads the answers again, so it takes a random sample if there are many.
   func lopsidedSkills(upTo iteration: Int) throws -> [YesShare] {
     let answers = try listedAnswers()
     if answers.isEmpty { return [] }
+    let sampleMax = 10_000
+    var random = SeededRandom(seed: 0, "lopsided skills")
+    let written = try (1...iteration).flatMap(instructions).filter { $0.record == nil }
     var bySkill: [String: [Bool]] = [:]
-    for instruction in try (1...iteration).flatMap(instructions) where instruction.record == nil {
+    for instruction in random.shuffled(written).prefix(sampleMax) {
       guard let isYes = ListedAnswer(instruction, answer: answers[instruction.id]).isYes else {
         continue
       }

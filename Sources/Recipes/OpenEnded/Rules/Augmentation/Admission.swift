@@ -16,6 +16,8 @@ public struct Proposal: Hashable, Sendable {
   public var answer: String?
   /// What was asked for, if it is a turn of a conversation.
   public var turn: RequestedTurn?
+  /// The result of `cleanText`, if a `ProposalReader` has computed it ahead.
+  var cleaned: Result<String, ProposalRejection>?
 
   public init(
     from: InstructionID, images: [Digest]? = nil, reply: String?, isTruncated: Bool = false
@@ -71,7 +73,10 @@ public func admit(
     let earlier = conversation
     conversation = nil
     do throws(ProposalRejection) {
-      let text = try proposal.cleanText(like: source, promptWords: promptWords[source.type] ?? [])
+      let text = try (proposal.cleaned ?? proposal.cleanText(like: source)).get()
+      if proposal.turn?.isVerbatim != true, isEcho(text, of: promptWords[source.type] ?? []) {
+        throw .form("repeats the prompt")
+      }
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
       let messages: [Message<Digest>]
       if proposal.turn?.isFollowUp == true {
@@ -104,17 +109,15 @@ public func admit(
 
 extension Proposal {
   /// The instruction in the reply.
-  fileprivate func cleanText(like source: Instruction, promptWords: [String])
-    throws(ProposalRejection) -> String
-  {
-    if let turn, turn.isVerbatim { return turn.text }
-    guard let reply else { throw .failed }
-    if isTruncated { throw .form("truncated") }
+  func cleanText(like source: Instruction) -> Result<String, ProposalRejection> {
+    if let turn, turn.isVerbatim { return .success(turn.text) }
+    guard let reply else { return .failure(.failed) }
+    if isTruncated { return .failure(.form("truncated")) }
     let example = turn?.text ?? source.text
-    let text = try cleanProposal(
-      reply, like: example, charactersMax: Method.instructionCharactersMax(like: example))
-    if isEcho(text, of: promptWords) { throw .form("repeats the prompt") }
-    return text
+    return Result { () throws(ProposalRejection) in
+      try cleanProposal(
+        reply, like: example, charactersMax: Method.instructionCharactersMax(like: example))
+    }
   }
 }
 

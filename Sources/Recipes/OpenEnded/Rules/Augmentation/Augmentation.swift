@@ -49,7 +49,7 @@ public func cleanProposal(
   var stem = written
   var ending = ""
   if let old = ChoiceQuestion(source) {
-    let plain = written.replacing("**", with: "")
+    let plain = withoutBold(written)
     guard let new = ChoiceQuestion(plain) else { throw .form("without choices") }
     let lines = nonBlankLines(of: plain).prefix { choice($0, "A") == nil }
     stem = lines.filter { !isChatter($0) || $0.contains("?") }.joined(separator: " ")

@@ -112,7 +112,7 @@ private func listItems(in text: String, like sources: [String]) -> [Int: [String
 
 /// Splits a line such as `2. text`, `(2) text`, `### Question 2` or `| 2 | text |`.
 func numbered(_ line: String) -> (number: Int, rest: String)? {
-  let start = line.replacing("**", with: "").drop { $0.isOne(of: "#-•| (") }
+  let start = withoutBold(line).drop { $0.isOne(of: "#-•| (") }
   let label = start.prefix { $0.isLetter || $0 == " " }
   let labelWords = words(of: String(label))
   guard label.count <= 20, labelWords.allSatisfy(InstructionWords.itemLabels.contains) else {
@@ -143,7 +143,15 @@ func parts(ofLine line: String) -> [String] {
   let hasBullet = line.dropFirst(bullet.count).first == " "
   let text = numbered(line)?.rest ?? String(line.dropFirst(hasBullet ? bullet.count : 0))
   let cells = line.hasPrefix("|") ? text.split(separator: "|") : [text[...]]
+  guard text.unicodeScalars.contains(where: { $0 == ">" || $0 == "→" }) else {
+    return cells.filter { !$0.isEmpty }.map(trimmed)
+  }
   return cells.flatMap { $0.replacing(" -> ", with: " → ").split(separator: " → ") }.map(trimmed)
+}
+
+/// Most lines have no asterisk, and are not searched character by character.
+func withoutBold(_ line: String) -> String {
+  line.utf8.contains(UInt8(ascii: "*")) ? line.replacing("**", with: "") : line
 }
 
 // MARK: - Instructions
@@ -177,7 +185,7 @@ struct Candidate {
 
   /// Nil if the line is something else.
   init?(_ line: String, like source: String) {
-    var text = withoutMarks(trimmed(line.replacing("**", with: "")))
+    var text = withoutMarks(trimmed(withoutBold(line)))
     var isLabeled = false
     while let (label, rest) = splitLabel(text, like: source) {
       if label.contains(where: InstructionWords.otherLabels.contains) { return nil }
@@ -201,7 +209,7 @@ struct Candidate {
 /// Splits off what precedes a colon, if that is a label such as "New question" or "Counting", or an
 /// introduction such as "Sure! Here is one".
 private func splitLabel(_ text: String, like source: String) -> (label: [String], rest: String)? {
-  guard let colon = text.firstIndex(where: ":：".contains) else { return nil }
+  guard let colon = text.firstIndex(where: { $0.isOne(of: ":：") }) else { return nil }
   let before = String(text[..<colon])
   let rest = trimmed(text[text.index(after: colon)...].drop(while: "*_".contains))
   let label = words(of: before)
@@ -225,11 +233,13 @@ private func withoutAnswer(_ text: String, like source: String) -> String {
     kept = kept[..<range.lowerBound]
     while let last = kept.last, last.isOne(of: " (（[-–—*_") { kept.removeLast() }
   }
+  func mayFollowQuestion(_ sentence: String) -> Bool {
+    hasQuestionMark(sentence) && !isChatter(sentence)
+      || isFormatInstruction(sentence, of: source) || isImperative(sentence)
+  }
   var result = ""
   for sentence in sentences(of: kept) {
-    let isQuestion = hasQuestionMark(sentence) && !isChatter(sentence)
-    let isKept = isQuestion || isFormatInstruction(sentence, of: source) || isImperative(sentence)
-    if hasQuestionMark(result), !isKept { break }
+    if hasQuestionMark(result), !mayFollowQuestion(sentence) { break }
     // As in "Sure! What color is the car?".
     if result.isEmpty, isChatter(sentence), !isRefusal(String(kept)) { continue }
     result += sentence
@@ -275,11 +285,13 @@ private func isInKnownScript(_ word: String) -> Bool {
   word.unicodeScalars.contains { $0.value < 0x250 || $0.properties.isIdeographic }
 }
 
-func hasQuestionMark(_ text: String) -> Bool { text.contains(where: "?？؟".contains) }
+func hasQuestionMark(_ text: String) -> Bool {
+  text.unicodeScalars.contains { $0 == "?" || $0 == "？" || $0 == "؟" }
+}
 
 /// Whether a sentence has an imperative at its start, or after its first comma.
 func isImperative(_ sentence: String) -> Bool {
-  let clauses = sentence.split(maxSplits: 1, whereSeparator: ",，".contains)
+  let clauses = sentence.split(maxSplits: 1) { $0.isOne(of: ",，") }
   return clauses.contains { clause in
     words(of: String(clause)).first.map(InstructionWords.imperatives.contains) == true
   }
@@ -287,11 +299,12 @@ func isImperative(_ sentence: String) -> Bool {
 
 /// Whether a line or a sentence is one with which the source ends, such as "Answer briefly."
 private func isFormatInstruction(_ text: String, of source: String) -> Bool {
-  guard let range = source.firstRange(of: trimmed(text)), range.lowerBound > source.startIndex
+  guard !hasQuestionMark(text), let range = source.firstRange(of: trimmed(text)),
+    range.lowerBound > source.startIndex
   else { return false }
   let previous = source[..<range.lowerBound].last { $0 != " " }
   let beginsSentence = previous.map { $0.isNewline || $0.isOne(of: ".?!。？！") } == true
-  return beginsSentence && text.count > 4 && !hasQuestionMark(text)
+  return beginsSentence && text.count > 4
 }
 
 /// Whether a line marks an example as unsuitable: "N/A", "(Not applicable)", "Skipped".

@@ -139,7 +139,7 @@ private struct Pair {
     let isCertain =
       item.isComplete && place == item.lines.count - 1 && labelCount(in: item.lines[place]) == 1
       && !leavesOpen(before)
-    var question = before.replacing("**", with: "")[...]
+    var question = withoutBold(before)[...]
     while let last = question.last, last.isOne(of: " (（[|-–—→>*_") { question.removeLast() }
     self.init(
       number: item.number, question: item.lines[..<place] + [String(question)],

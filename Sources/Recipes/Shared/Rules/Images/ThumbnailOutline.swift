@@ -39,7 +39,10 @@ struct ThumbnailOutline: Hashable, Sendable {
 
   /// A lower bound on the mean difference of the cells, under any symmetry.
   private func distance(to other: Self, gain: Float, brightness: Float) -> Float {
-    let gaps = sortedBlocks - brightness - gain * other.sortedBlocks
-    return gaps.replacing(with: -gaps, where: gaps .< 0).sum() / 16
+    var gaps = sortedBlocks - brightness - gain * other.sortedBlocks
+    for lane in gaps.indices { gaps[lane] = abs(gaps[lane]) }
+    // `sum` alone would add the lanes one after another.
+    let half = gaps.lowHalf + gaps.highHalf
+    return (half.lowHalf + half.highHalf).sum() / 16
   }
 }

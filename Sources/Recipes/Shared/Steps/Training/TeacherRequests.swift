@@ -26,7 +26,7 @@ extension RunContext {
     let unit = new.array.unit == .image ? "images" : "instructions"
     let stage = Stage("Asking the teacher", unit: unit)
     let maxMissing = max(0, new.count + given - trainingExamplesMin)
-    let limit = try await ask(new, as: stage, maxMissing: maxMissing) { answer in
+    let limit = try await ask(new, as: stage, maxMissing: maxMissing) { _, answer in
       answers += 1
       if answer.stop.isTruncated { truncated += 1 }
       guard !hasWarned, truncated >= 10, 10 * truncated >= answers else { return }
