@@ -333,7 +333,7 @@ finetune:
   # replay, and otherwise the learning rate.
   # projector_learning_rate:
   # The batch size and the virtual ranks are doubled, up to this batch size, as long as an epoch
-  # keeps 250 steps. The learning rate grows with the square root of that factor, to at most
+  # keeps 500 steps. The learning rate grows with the square root of that factor, to at most
   # twice its value. Default: 64 for instructions with LoRA on the native engine, unless you set
   # finetune.batch_size, finetune.virtual_ranks or finetune.learning_rate; 16 with the preset
   # paper.

@@ -72,9 +72,9 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
     epochs * ((samples + batch - 1) / batch + (stopsEarly ? 1 : 0))
   }
 
-  /// A larger batch must leave an epoch this many steps. With half as many, a student with LoRA was
-  /// three points less accurate, in one run at the same learning rate.
-  public static let epochStepsMin = 250
+  /// A larger batch must leave an epoch this many steps. With about 300 instead of 600, a student
+  /// with LoRA is less accurate, also at higher learning rates: see docs/results.md.
+  public static let epochStepsMin = 500
 
   /// These arguments with a batch that suits `samples` samples. It is doubled, together with the
   /// virtual ranks, while it stays within `batchMax` and leaves `epochStepsMin` steps. The learning

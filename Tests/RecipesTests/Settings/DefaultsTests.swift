@@ -54,7 +54,7 @@ struct DefaultsTests {
   @Test(
     "let the batch grow with the samples, whatever the limit",
     arguments: [
-      (10, 2, 1), (999, 2, 1), (1_000, 4, 2.0.squareRoot()), (8_000, 32, 2), (1_000_000, 64, 2),
+      (10, 2, 1), (1_999, 2, 1), (2_000, 4, 2.0.squareRoot()), (16_000, 32, 2), (1_000_000, 64, 2),
     ])
   func growingBatch(samples: Int, batch: Int, factor: Double) throws {
     for limit in [900, 100_000] {
