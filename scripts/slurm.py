@@ -4,7 +4,8 @@
 usage: slurm.py --comd FILE [--work FOLDER]
 
 A run whose jobs are preempted or reach their time limits must produce the same weights as an
-undisturbed run.
+undisturbed run. Meanwhile, commands on a login node with another host name must say where the run
+is, and a second coordinator must be refused even where `flock` has no effect.
 
 Requires root and Debian's slurm-wlm. Starts munged, slurmctld and a slurmd for each of five nodes
 in private namespaces, so they do not interfere with an installed Slurm and exit with this script.
@@ -120,6 +121,24 @@ def near_time_limit(number):
     call("scancel", "--batch", "--signal=USR1", number)
 
 
+def refused_on_login_node(folder, comd, settings, run):
+    """Returns whether all commands name the coordinator's host."""
+    library = folder / "no-locks.so"
+    source = "int flock(int file, int operation) { return 0; }"
+    call("clang", "-shared", "-fPIC", "-xc", "-", "-o", library, input=source)
+    login = ["unshare", "--uts", "sh", "-c", 'hostname login && exec "$@"', "sh"]
+    login += ["env", f"LD_PRELOAD={library}", comd]
+    commands = [["status"], ["report"], ["backup", "--to", folder / "backup"],
+                ["coordinator", "--config", settings]]  # fmt: skip
+    good = True
+    for command in commands:
+        done = call(*login, *command, "--dir", run, check=False, timeout=WAIT_SECONDS)
+        is_told = re.search(r"in use by process \d+ on head", done.stderr) is not None
+        tell(f"on the login node, `comd {command[0]}` names the host: {'yes' if is_told else 'NO'}")
+        good = good and is_told
+    return good and not (folder / "backup").exists()
+
+
 def disturbed(folder, comd, settings, run):
     """Runs comd as Slurm jobs. Returns whether all handovers and jobs succeeded."""
     os.environ["COMD_CACHE"] = str(folder)
@@ -141,6 +160,10 @@ def disturbed(folder, comd, settings, run):
 
     wait("training to start", lambda: logged(f"step .* has {WORKERS} members"))
     tell(f"the training group has {WORKERS} members")
+    # Otherwise training could end meanwhile.
+    call(comd, "pause", "--dir", run)
+    is_refused = refused_on_login_node(folder, comd, settings, run)
+    call(comd, "resume", "--dir", run)
     near_time_limit(f"{array}_2")
     wait("w2's end", lambda: logged("w2#.* left: "))
     tell("w2 has left: its time limit is near")
@@ -165,7 +188,7 @@ def disturbed(folder, comd, settings, run):
     )
     states = {job(one)["JobState"] for one in jobs}
     tell(f"all jobs have ended: {', '.join(states)}")
-    return in_order and states == {"COMPLETED"}
+    return is_refused and in_order and states == {"COMPLETED"}
 
 
 def compare(comd, folder):

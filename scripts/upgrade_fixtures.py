@@ -277,7 +277,13 @@ def remove_machine(folder: pathlib.Path) -> None:
     for pattern in ["*/keys", "*/workers"]:
         for path in folder.glob(pattern):
             shutil.rmtree(path)
-    for pattern in ["*/coordinator.log", "*/coordinator.json", "*/pids.json", "*/dashboard.json"]:
+    for pattern in [
+        "*/coordinator.log",
+        "*/coordinator.json",
+        "*/pids.json",
+        "*/lock.owner",
+        "*/dashboard.json",
+    ]:
         for path in folder.glob(pattern):
             path.unlink()
     for path in folder.rglob("*.settings"):

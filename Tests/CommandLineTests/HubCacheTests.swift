@@ -70,6 +70,24 @@ struct HubCacheTests {
     #expect(hub.notices.contains("disagrees") == !isRecorded)
   }
 
+  @Test(
+    "continues only a download that no process is writing to",
+    arguments: [("", true), (".2147483647@HERE+1", true), (".7@elsewhere+1", false)])
+  func partial(suffix: String, isAbandoned: Bool) throws {
+    let hub = try TinyHub()
+    let weights = try Data(contentsOf: URL(filePath: TinyHub.source + "/model.safetensors"))
+    let name =
+      Digest(hashing: weights).hex + ".incomplete"
+      + suffix.replacing("HERE", with: ProcessName.current.host)
+    let blobs = hub.home.path("hub/models--owner--tiny/blobs")
+    try FileManager.default.createDirectory(atPath: blobs, withIntermediateDirectories: true)
+    try weights.prefix(5_000).write(to: URL(filePath: blobs + "/" + name))
+    #expect(FileManager.default.contents(atPath: try hub.fetch() + "/model.safetensors") == weights)
+    #expect(hub.server.requests.contains { $0.contains("bytes=5000-") } == isAbandoned)
+    let left = FileManager.default.contents(atPath: blobs + "/" + name)
+    #expect(left == (isAbandoned ? nil : weights.prefix(5_000)))
+  }
+
   @Test("keeps a file that the user has edited, and repairs truncated weights")
   func edited() throws {
     let hub = try TinyHub()

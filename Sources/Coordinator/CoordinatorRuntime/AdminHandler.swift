@@ -81,6 +81,7 @@ public final class AdminClient: Sendable {
   /// - Parameter runFolder: a run's folder on this machine, whose coordinator is running.
   public init(runFolder: String) throws {
     let folder = RunFolder(path: runFolder)
+    try requireNoOwnerOnOtherHost(runFolder)
     // The file may be someone else's, so it must not lead to another machine.
     guard let presence = JSONDecoder().decode(Presence.self, fromFile: folder.presence),
       presence.failure == nil, kill(presence.pid, 0) == 0,

@@ -43,8 +43,9 @@ final class CopyLock {
   /// - Parameter alone: exclusive, without waiting; otherwise shared, waiting if necessary.
   init?(folder: String, alone: Bool) {
     descriptor = open(folder + "/blobs", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    // `deinit` runs after a failure too.
-    guard flock(descriptor, alone ? LOCK_EX | LOCK_NB : LOCK_SH) == 0 else { return nil }
+    // `deinit` runs after a failure too. A file system without locks must not keep all checkpoints.
+    let isLocked = flock(descriptor, alone ? LOCK_EX | LOCK_NB : LOCK_SH) == 0
+    if descriptor < 0 || !isLocked && errno == EWOULDBLOCK { return nil }
   }
 
   deinit {

@@ -34,7 +34,8 @@ enum RunEntries {
   ]
 
   private static let remaining = [
-    "run.sqlite", "run.sqlite-journal", "run.sqlite.v*.bak*", "lock", "model.new", "preview.html",
+    "run.sqlite", "run.sqlite-journal", "run.sqlite.v*.bak*", "lock", "lock.owner", "model.new",
+    "preview.html",
   ]
 
   /// Patterns for the folders whose entries are not checked.

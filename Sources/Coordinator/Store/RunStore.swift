@@ -8,7 +8,7 @@ public import Foundation
 /// - `run.sqlite`: SQLite in WAL mode with `synchronous = FULL`; a commit is one transaction and
 ///   one fsync.
 /// - `blobs/`: large data, in files named by their SHA-256.
-/// - `lock`: held while the store is open; one process at a time.
+/// - `lock` and `lock.owner`: held while the store is open; one process at a time.
 public final class RunStore: Sendable {
   public let folder: String
   public let blobs: BlobFolder
@@ -53,10 +53,11 @@ public final class RunStore: Sendable {
   /// Opens a run read-only and without locking, even while a coordinator is using it. No file in
   /// its folder changes, not even if it is of an earlier version.
   ///
-  /// - Throws: if there is no run, or a newer version has written it.
+  /// - Throws: if there is no run, a newer version has written it, or another host is using it.
   package init(reading folder: String, format: DatabaseFormat) throws(StoreError) {
     let path = folder + "/run.sqlite"
     try RunEntries.requirePlainFiles(in: folder)
+    try requireNoOwnerOnOtherHost(folder)
     readOnly = try naming(path) {
       let steps = try Database.reading(path) { try $0.migrations(to: format, in: folder) }
       return try ReadOnlyDatabase(path, needing: steps)
@@ -75,12 +76,13 @@ public final class RunStore: Sendable {
   /// creating or changing any file. Every command calls it before it touches a run's folder.
   ///
   /// - Returns: whether opening the run for writing will migrate it.
-  /// - Throws: `StoreError.notPlainFile`, `newerFormat` or `unknownFormat`.
+  /// - Throws: `StoreError.notPlainFile`, `onOtherHost`, `newerFormat` or `unknownFormat`.
   @discardableResult
   package static func checkFolder(_ folder: String, format: DatabaseFormat) throws(StoreError)
     -> Bool
   {
     try RunEntries.requirePlainFiles(in: folder)
+    try requireNoOwnerOnOtherHost(folder)
     // Whatever else is wrong with the database is reported when it is opened.
     let version = (try? Database.reading(folder + "/run.sqlite") { try $0.formatVersion() }) ?? 0
     if version == 0 { return false }

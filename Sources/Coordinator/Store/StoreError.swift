@@ -12,7 +12,9 @@ public enum StoreError: Error, Hashable, Sendable {
   }
 
   /// Another process has locked the run's folder.
-  case locked(folder: String, holder: Int32?)
+  case locked(folder: String, holder: String?)
+  /// SQLite's WAL needs all of its readers on the writer's host.
+  case onOtherHost(folder: String, owner: ProcessName)
   /// A later release has written the run or the ledger.
   case newerFormat(path: String)
   /// No migration starts at this format.
@@ -33,8 +35,10 @@ extension StoreError: CustomStringConvertible {
   public var description: String {
     switch self {
     case .locked(let folder, let holder):
-      "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
-        + "or choose another folder"
+      "\(folder) is in use by \(holder ?? "another process"); stop it or choose another folder"
+    case .onOtherHost(let folder, let owner):
+      "the run in \(folder) is in use by \(owner.inWords), and cannot be opened from another host. "
+        + "Give this command there, for example through `ssh \(owner.host)`, or when the run has ended"
     case .newerFormat(let path):
       "\(path) was written by a newer version of comd, and is left unchanged; use that version"
     case .unknownFormat(let path, let format):
@@ -78,6 +82,12 @@ package func naming<Value>(
   } catch {
     throw .io(path: path, reason: "\(error)")
   }
+}
+
+/// - Throws: `StoreError.onOtherHost`.
+package func requireNoOwnerOnOtherHost(_ folder: String) throws(StoreError) {
+  guard let owner = FolderLease.ownerOnOtherHost(of: folder) else { return }
+  throw .onOtherHost(folder: folder, owner: owner)
 }
 
 /// Locks a run's folder for this process.

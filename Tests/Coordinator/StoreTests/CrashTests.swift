@@ -102,8 +102,7 @@ struct FolderTests {
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let store = try RunStore(folder: folder)
     #expect(
-      throws: StoreError.locked(
-        folder: folder, holder: ProcessInfo.processInfo.processIdentifier)
+      throws: StoreError.locked(folder: folder, holder: "process \(getpid())")
     ) { try RunStore(folder: folder) }
     store.close()
     try RunStore(folder: folder).close()

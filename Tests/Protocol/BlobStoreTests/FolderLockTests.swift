@@ -11,7 +11,7 @@ struct FolderLockTests {
     let folder = temporary.path
     do {
       let first = try FolderLock(folder: folder)
-      #expect(throws: FolderLockError.held(by: ProcessInfo.processInfo.processIdentifier)) {
+      #expect(throws: FolderLockError.held(by: "process \(getpid())")) {
         try FolderLock(folder: folder)
       }
       withExtendedLifetime(first) {}

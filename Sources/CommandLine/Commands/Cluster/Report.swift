@@ -29,6 +29,9 @@ struct Report: ParsableCommand {
 
   func run() throws {
     let folder = path ?? place.folder
+    do { try requireNoOwnerOnOtherHost(folder) } catch {
+      terminal.warning("the report may be out of date: \(error)")
+    }
     var report = try RunReport(runFolder: folder)
     // A command may be sending requests, or have been killed. A report also works without its run.
     if report.verdict != nil, let store = try? RunStore(reading: folder) {

@@ -129,7 +129,8 @@ public struct HubSnapshot: Sendable {
   /// The bytes that remain to be downloaded.
   public var missingBytes: Int {
     missing.reduce(0) { sum, file in
-      sum + max(0, file.size - (size(of: blob(file)) ?? size(of: blob(file) + ".incomplete") ?? 0))
+      let paths = [blob(file)] + PartialDownload.abandoned(for: blob(file))
+      return sum + max(0, file.size - (paths.compactMap { size(of: $0) }.first ?? 0))
     }
   }
 
@@ -183,9 +184,9 @@ public struct HubSnapshot: Sendable {
   }
 
   private func download(_ file: HubFile, _ onBytes: @escaping (Int) -> Void) throws {
-    let part = blob(file) + ".incomplete"
-    // Another user's interrupted download cannot be continued.
-    if unsafe access(part, W_OK) != 0 { unsafe unlink(part) }
+    let partial = PartialDownload(claiming: blob(file))
+    defer { partial.abandon() }
+    let part = partial.path
     let target = try openCacheFile(part, O_WRONLY | O_APPEND)
     var count = Int(try target.seekToEnd())
     let free = try FileManager.default.attributesOfFileSystem(forPath: part)[.systemFreeSize]
