@@ -329,6 +329,10 @@ finetune:
   # gradient_checkpointing: false
   # For slow networks, bf16 rounds the gradients and halves their traffic. One of: f32, bf16.
   # gradient_dtype: f32
+  # Whether the PyTorch engine trains only LoRA. vLLM does not load an adapter that has the
+  # projector in it. A projector of more than 30 million parameters is always frozen. Default:
+  # true with the PyTorch engine, unless the projector is pretrained or given a learning rate.
+  # freeze_projector:
   # With LoRA, the learning rate of the projector. Default: 1e-4 for a task, at most 1e-4 with
   # replay, and otherwise the learning rate.
   # projector_learning_rate:

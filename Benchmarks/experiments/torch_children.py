@@ -1,8 +1,8 @@
-"""The processes that torch_engine.py times: two children of a worker, and a plain PEFT loop.
+"""The processes that torch_engine.py times: children of a worker, and a plain PEFT loop.
 
-usage: torch_children.py sleeping|recording|plain FOLDER
+usage: torch_children.py sleeping|paced|recording|plain FOLDER
 
-Each appends a line to FOLDER/NAME-PID.jsonl when a training step starts.
+Each appends a line to FOLDER/NAME-PID.jsonl for each training step.
 """
 
 import array
@@ -18,6 +18,7 @@ from comd._engine import server
 
 PARAMETERS = 40_000_000
 SLEEP_SECONDS = 0.5
+PACED_SECONDS = 0.2
 
 
 def record(**values):
@@ -29,7 +30,7 @@ def record(**values):
 class Sleeping:
     """A child without a model. Its gradient is random, and never changes."""
 
-    def __init__(self, on_progress):
+    def __init__(self, on_progress, images):
         self.memory = None
 
     def start(self, **_):
@@ -71,9 +72,27 @@ class Recording(server.Server):
         self.folder = folder
         return super().load(folder, **arguments)
 
-    def gradient(self, examples, images, **arguments):
-        record(model=self.folder, examples=examples, images=images)
-        return super().gradient(examples, images, **arguments)
+    def gradient(self, examples, **arguments):
+        parts = [part for each in examples for turn in each["messages"] for part in turn["content"]]
+        names = sorted({part["image"] for part in parts if part["type"] == "image"})
+        record(model=self.folder, examples=examples, images=self.images(names).result())
+        return super().gradient(examples, **arguments)
+
+
+class Paced(server.Server):
+    """The real child, on a device that takes `PACED_SECONDS` from a step's first forward pass."""
+
+    def self_test(self, **_):
+        return {"report": "skipped"}
+
+    def gradient(self, **arguments):
+        starts = []
+        network = self.batcher.model.network
+        with network.register_forward_pre_hook(lambda *_: starts.append(time.monotonic())):
+            reply = super().gradient(**arguments)
+        time.sleep(max(0, starts[0] + PACED_SECONDS - time.monotonic()))
+        record(busy=time.monotonic() - starts[0])
+        return reply
 
 
 def train_plainly(batches):
@@ -82,14 +101,14 @@ def train_plainly(batches):
     import torch
     import transformers
 
+    from comd._engine.images import decode
+
     folder = batches[0]["model"]
     processor = transformers.AutoProcessor.from_pretrained(folder)
     model = transformers.AutoModelForImageTextToText.from_pretrained(
         folder, dtype=torch.float32, use_kernels=False
     )
-    config = peft.LoraConfig(
-        r=16, lora_alpha=32, target_modules=r".*text_model.*_proj", modules_to_save=["connector"]
-    )
+    config = peft.LoraConfig(r=16, lora_alpha=32, target_modules=r".*text_model.*_proj")
     model = peft.get_peft_model(model, config).train()
     trained = [parameter for parameter in model.parameters() if parameter.requires_grad]
     optimizer = torch.optim.AdamW(trained, lr=5e-4, fused=True)
@@ -99,7 +118,7 @@ def train_plainly(batches):
 
     for batch in batches:
         record(trained=sum(parameter.numel() for parameter in trained))
-        files = server.decode(batch["images"])
+        files = {name: decode(name, batch["images"]) for name in batch["images"]}
         texts, images, answer_lengths = [], [], []
         for example in batch["examples"]:
             question = example["messages"]
@@ -125,4 +144,4 @@ if __name__ == "__main__":
         (recorded,) = pathlib.Path(sys.argv[2]).glob("recording-*.jsonl")
         train_plainly([json.loads(line) for line in recorded.read_text().splitlines()])
     else:
-        server.main({"sleeping": Sleeping, "recording": Recording}[sys.argv[1]])
+        server.main({"sleeping": Sleeping, "paced": Paced, "recording": Recording}[sys.argv[1]])

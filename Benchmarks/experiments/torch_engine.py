@@ -2,12 +2,14 @@
 """Measures the PyTorch engine on the CPU. Run it in a Python that has `comd[torch]`.
 
     torch_engine.py overhead DATA/steel_defects   what comd adds to a step, on one and four workers
+    torch_engine.py idle DATA/steel_defects       how long a fast device waits, with 12 megapixels
     torch_engine.py speed DATA/steel_defects      beside a plain PEFT loop, on the same batches
     torch_engine.py accuracy DATA/steel_defects   beside the native engine, on the test images
 
 The task needs choices, and its labels are the teacher's answers. The student is SmolVLM-256M with
 one tile. For `overhead`, a stand-in with 40 million trained parameters takes its place, which only
-sleeps. Each result is appended to torch_engine.jsonl.
+sleeps. For `idle`, the student is a tiny SmolVLM, and each enlarged image has 15 made-up answers.
+Each result is appended to torch_engine.jsonl.
 """
 
 import argparse
@@ -38,6 +40,7 @@ TIMEOUT = 7200
 TRAINING_IMAGES = 400
 VALIDATION_IMAGES = 30
 HELD_OUT_IMAGES = 300
+IDLE_IMAGES = 40
 DEFAULT_SEED = 1
 ARMS = ["cpu:auto", "cpu:f32", "torch-cpu:f32"]
 
@@ -106,6 +109,53 @@ def overhead(new_run, task, url):
             seconds = time_steps(run, "sleeping", workers, threads, steps=32)
         added = [each - torch_children.SLEEP_SECONDS for each in seconds]
         yield {"workers": workers, "overhead_seconds": spread(added)}
+
+
+def idle(new_run, task, url):
+    from PIL import Image
+
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        records = []
+        for path in sorted((task / "train").iterdir())[:IDLE_IMAGES]:
+            Image.open(path).convert("RGB").resize((4032, 3024)).save(
+                folder / path.name, quality=95
+            )
+            for number in range(15):
+                question = f"How many marks are in part {number} of this surface?"
+                records.append({"image": path.name, "question": question, "answer": str(number)})
+        (folder / "questions.json").write_text(json.dumps(records))
+        for _ in range(3):
+            with new_run() as run:
+                write_config(
+                    run,
+                    task,
+                    url,
+                    "torch-cpu",
+                    2,
+                    batch_size=2,
+                    virtual_ranks=1,
+                    num_train_epochs=4,
+                )
+                config = json.loads(run.config.read_text())
+                del config["task"]
+                config["models"]["student"] = {
+                    "path": str(TOP / "Tests/Fixtures/Transformer/smolvlm")
+                }
+                config["data"] |= {"images": name, "instructions": f"{name}/questions.json"}
+                config["method"] = {"answers": "references", "iterations": 1, "replay": False}
+                config["method"]["max_teacher_requests"] = "none"
+                run.config.write_text(json.dumps(config))
+                time_steps(run, "paced", 1, 1, steps=IDLE_IMAGES + 10)
+                (file,) = run.folder.glob("paced-*.jsonl")
+                before, *steps = read_lines(file)[IDLE_IMAGES // 2 :]
+            busy = sum(step["busy"] for step in steps)
+            share = 1 - busy / (steps[-1]["start"] - before["start"])
+            yield {
+                "idle_share": round(share, 3),
+                "busy_seconds": round(busy / len(steps), 3),
+                "steps": len(steps),
+            }
 
 
 def speed(new_run, task, url):
@@ -178,7 +228,7 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("measurement", choices=["overhead", "speed", "accuracy"])
+    parser.add_argument("measurement", choices=["overhead", "idle", "speed", "accuracy"])
     parser.add_argument("task", type=pathlib.Path)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
@@ -189,6 +239,7 @@ def main():
     arms = [arm.rsplit(":", 1) for arm in arguments.arms]
     measurements = {
         "overhead": overhead,
+        "idle": idle,
         "speed": speed,
         "accuracy": functools.partial(
             accuracy, arms=arms, seeds=arguments.seeds, image_sets=arguments.images

@@ -10,7 +10,7 @@ data: { instructions: ../../data/instructions.json, images: ../../data/images }
 method: { iterations: 4, max_teacher_requests: none }
 finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
-  serve: "vllm serve {model} --host 127.0.0.1 --port {port} --gpu-memory-utilization 0.9"
+  serve: "vllm serve {model} --host 127.0.0.1 --port {port} --gpu-memory-utilization 0.9 --generation-config vllm"
   train: >-
     accelerate launch --use_fsdp --fsdp_auto_wrap_policy TRANSFORMER_BASED_WRAP --fsdp_state_dict_type FULL_STATE_DICT
     Examples/engines/train.py --model {model} --data {data} --out {out} --checkpoints {checkpoints}

@@ -128,12 +128,14 @@ class Simulated(Recording):
 
     def compute(self, arguments):
         self.transfers.clear()
+        encoded = len(self.batcher.encoder.cache.places)
         reply = super().compute(arguments)
         count = len(self.shared_weights)
         vectors = [each.is_upload for each in self.transfers if each.elements == count]
         line = {"uploads": vectors.count(True), "downloads": vectors.count(False)}
         downloaded = sum(each.elements for each in self.transfers if not each.is_upload)
         line["other_downloaded_values"] = downloaded - count * line["downloads"]
+        line["encoded"] = len(self.batcher.encoder.cache.places) - encoded
         with (self.folder / "transfers").open("a") as file:
             print(json.dumps(line), file=file)
         return reply

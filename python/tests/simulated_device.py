@@ -1,7 +1,8 @@
 """A device for PyTorch that has the rules of a GPU, and computes on the CPU.
 
 An operation fails if its operands are on both the device and the host, as it does with CUDA. Every
-copy between the two is recorded. Speed, memory and kernels are not simulated.
+copy between the two is recorded, even that of one value. Speed, memory and kernels are not
+simulated.
 
 Importing this module registers the device for the whole process, through an experimental interface
 of PyTorch. An exception in this device's backward pass aborts the process.
@@ -68,6 +69,8 @@ class DeviceTensor(torch.Tensor):
             return copy(*args[:2])
         require_one_device(operator, args, kwargs)
         result = compute(operator, args, kwargs)
+        if torch.Tag.data_dependent_output in operator.tags:
+            transfers.append(Transfer(is_upload=False, elements=1))
         if torch.device(kwargs.get("device") or DEVICE).type == "cpu":
             if operator is aten._to_copy.default:
                 transfers.append(Transfer(is_upload=False, elements=result.numel()))
@@ -116,3 +119,16 @@ kernels.impl("empty.memory_format", allocate)
 kernels.impl("empty_strided", allocate)
 kernels.impl("_copy_from", lambda source, target, non_blocking=False: copy(target, source))
 kernels.impl("_local_scalar_dense", lambda tensor: tensor.backing.item())
+
+
+def autocast_linear(*operands):
+    with torch.autocast(DEVICE.type, enabled=False):
+        lowered = [None if each is None else each.bfloat16() for each in operands]
+        return torch.nn.functional.linear(*lowered)
+
+
+# Autocast applies only to linear layers.
+autocast = torch.library.Library("aten", "IMPL", "AutocastPrivateUse1")
+autocast.impl("linear", autocast_linear)
+other_operators = torch.library.Library("_", "IMPL")
+other_operators.fallback(torch.library.fallthrough_kernel, "AutocastPrivateUse1")

@@ -1,7 +1,6 @@
 """Tests of the PyTorch engine's calls, in this process, on the CPU and on a simulated device."""
 
 import base64
-import functools
 import importlib.util
 import io
 import json
@@ -14,7 +13,17 @@ import unittest
 from unittest import mock
 
 from comd._engine import devices, errors
-from comd._engine.server import PROTOCOL_VERSION, Server, decode
+from engine_calls import (
+    EXAMPLES,
+    FIXTURES,
+    IMAGES,
+    gradient,
+    load_for_training,
+    model_folders,
+    question,
+    relative_error,
+    start,
+)
 from launcher import TOP, call
 from support import needs
 
@@ -25,58 +34,7 @@ if importlib.util.find_spec("peft"):
 
     import simulated_device
     import tiny_models
-    from comd._engine import models, prompts, training
-
-FIXTURES = TOP / "Tests/Fixtures/Transformer"
-NATIVE_FAMILIES = ["smolvlm", "qwen3-vl", "gemma3-vision", "internvl", "llava-chat"]
-IMAGES = {
-    name: base64.b64encode((FIXTURES / f"smolvlm/picture-{index}.png").read_bytes()).decode()
-    for index, name in enumerate(["first", "second"])
-}
-
-
-def question(text, *images):
-    parts = [{"type": "image", "image": name} for name in images]
-    return [{"role": "user", "content": [*parts, {"type": "text", "text": text}]}]
-
-
-EXAMPLES = [
-    {"messages": question("what is it?", "first"), "answer": "a ring"},
-    {"messages": question("how many are there?", "first"), "answer": "two"},
-    {"messages": question("what do bees make?"), "answer": "honey"},
-    {"messages": question("are they alike?", "second", "first"), "answer": "no"},
-]
-
-
-@functools.cache
-def model_folders():
-    other_families = unittest.enterModuleContext(tempfile.TemporaryDirectory())
-    native = {name: FIXTURES / name for name in NATIVE_FAMILIES}
-    return native | tiny_models.save_all(other_families)
-
-
-def start(device):
-    server = Server(on_progress=lambda: None)
-    server.start(PROTOCOL_VERSION, "cpu", threads=1)
-    server.device = device
-    return server
-
-
-def load_for_training(server, family, **options):
-    """Gives all adapters random weights, because A has no gradient while B is zero."""
-    reply = server.load(model_folders()[family], "f32", {"rank": 4, "alpha": 8} | options)
-    noise = torch.randn(len(server.shared_weights), generator=torch.Generator().manual_seed(0))
-    server.shared_weights += noise / 50
-    return reply
-
-
-def gradient(server, examples=EXAMPLES, has_new_weights=True):
-    reply = server.gradient(examples, IMAGES, has_new_weights, is_validation=False)
-    return reply, server.shared_gradient.clone()
-
-
-def relative_error(found, expected):
-    return float((found - expected).norm() / expected.norm())
+    from comd._engine import batches, images, models, prompts
 
 
 class DeviceTests:
@@ -115,24 +73,25 @@ class DeviceTests:
 
     def test_a_lack_of_memory_halves_the_micro_batch_and_keeps_the_gradient(self):
         load_for_training(self.server, "qwen3-vl")
-        _, expected = gradient(self.server)
+        examples = [EXAMPLES[0] | {"messages": question("what?", name)} for name in IMAGES]
+        self.enterContext(mock.patch.object(batches, "PADDING_MAX", 1))
+        _, expected = gradient(self.server, examples)
         self.limit_memory(rows=1)
         with self.assertLogs(errors.notices) as logs:
-            _, found = gradient(self.server)
+            _, found = gradient(self.server, examples)
         self.assertLess(relative_error(found, expected), 1e-5)
-        self.assertEqual([line[-1] for line in logs.output], ["2", "1"])
+        self.assertEqual(
+            [line.rpartition(": ")[2] for line in logs.output], ["micro-batches are halved"]
+        )
+        self.assertFalse(self.server.batcher.model.uses_checkpointing)
 
     def test_gradient_checkpointing_is_the_last_resort_and_keeps_the_gradient(self):
         load_for_training(self.server, "qwen3-vl")
         _, expected = gradient(self.server)
         self.limit_memory(rows=0, rows_with_checkpointing=len(EXAMPLES))
-        layer = self.server.batcher.model.network.get_decoder().layers[0].mlp
-        passes = []
-        layer.register_forward_pre_hook(lambda _, arguments: passes.append(len(arguments[0])))
         with self.assertLogs(errors.notices):
             self.assertLess(relative_error(gradient(self.server)[1], expected), 1e-5)
-        # The backward pass repeats the forward pass of the whole batch.
-        self.assertEqual(passes, [4, 2, 1, 4, 4])
+        self.assertTrue(self.server.batcher.model.uses_checkpointing)
 
     def limit_memory(self, rows, rows_with_checkpointing=0):
         model = self.server.batcher.model
@@ -216,9 +175,25 @@ class SimulatedDeviceTests(DeviceTests, unittest.TestCase):
                 load_for_training(self.server, family)
                 self.assertLess(relative_error(gradient(self.server)[1], gradient(on_cpu)[1]), 1e-4)
 
+    def test_sampling_copies_to_the_host_once_for_each_token_of_a_whole_batch(self):
+        def copies(rows, tokens):
+            request = {
+                "messages": question("what?", "first"),
+                "max_tokens": tokens,
+                "temperature": 0.1,
+            }
+            simulated_device.transfers.clear()
+            answers = self.generate(rows * [request])
+            self.assertEqual([len(answer["tokens"]) for answer in answers], rows * [tokens])
+            return sum(not each.is_upload for each in simulated_device.transfers)
+
+        self.server.load(model_folders()["qwen2_5_vl"], "f32")
+        self.assertEqual([copies(rows, 12) - copies(rows, 2) for rows in (1, 16)], [10, 10])
+
     def test_micro_batches_are_summed_on_the_device(self):
-        load_for_training(self.server, "smolvlm")
-        self.server.batcher.micro_batch_size = 1
+        load_for_training(self.server, "smolvlm", cache={"folder": tempfile.gettempdir()})
+        self.server.batcher.tokens_max = 1
+        gradient(self.server)
         count = len(self.server.shared_weights)
         simulated_device.transfers.clear()
         gradient(self.server)
@@ -298,7 +273,7 @@ class ModelTests(unittest.TestCase):
         def size_after_decoding(size, file_format):
             file = io.BytesIO()
             Image.new("RGB", size).save(file, file_format)
-            return decode({"image": base64.b64encode(file.getvalue())})["image"].size
+            return images.decode("image", {"image": base64.b64encode(file.getvalue())}).size
 
         self.assertEqual(size_after_decoding((2048, 40), "JPEG"), (2048, 40))
         with self.assertLogs(errors.notices):
@@ -306,14 +281,17 @@ class ModelTests(unittest.TestCase):
             self.assertEqual(size_after_decoding((80, 4096), "PNG"), (40, 2048))
 
     def test_a_model_that_fits_only_with_checkpointing_passes_the_self_test(self):
-        summed_loss = training.summed_loss
+        logprobs = batches.Batcher.logprobs
 
         def limited(batcher, *arguments):
             if torch.is_grad_enabled() and not batcher.model.uses_checkpointing:
                 raise RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED")
-            return summed_loss(batcher, *arguments)
+            return logprobs(batcher, *arguments)
 
-        with mock.patch.object(training, "summed_loss", limited), self.assertLogs(errors.notices):
+        with (
+            mock.patch.object(batches.Batcher, "logprobs", limited),
+            self.assertLogs(errors.notices),
+        ):
             self.server.self_test(self.folder, "f32")
 
     def test_a_missing_tensor_is_not_filled_with_random_numbers(self):
@@ -334,6 +312,7 @@ class ModelTests(unittest.TestCase):
             return {"projector" if each["is_projector"] else "LoRA" for each in parameters}
 
         self.assertEqual(trained_parts(), {"projector", "LoRA"})
+        self.assertEqual(trained_parts(trains_projector=False), {"LoRA"})
         with mock.patch.object(models, "PROJECTOR_PARAMETERS_MAX", 1000):
             self.assertEqual(trained_parts(), {"LoRA"})
             self.assertEqual(trained_parts(trains_lora=False), {"projector"})

@@ -23,6 +23,7 @@ from altered_engine import pause_after, read_calls
 from support import CHOICES, PROMPT, needs, thorough
 
 if importlib.util.find_spec("peft"):
+    import safetensors.torch
     import torch
     from PIL import Image
 
@@ -50,6 +51,13 @@ def processes_with(variable):
             if variable.encode() in (process / "environ").read_bytes():
                 found.append((process / "cmdline").read_text())
     return found
+
+
+def load_as_in_card(folder):
+    """The variables that the code of a model card defines."""
+    card = {"THIS_FOLDER": str(folder)}
+    exec(re.search(r"```python\n(.*?)```", (folder / "README.md").read_text(), re.S)[1], card)
+    return card
 
 
 @needs("peft")
@@ -141,14 +149,39 @@ class FamilyTests(RunTestCase):
                 tuning = report["iterations"][0]["tuning"]
                 self.assertLess(tuning["loss_last"], tuning["loss_first"])
                 self.assert_peft_agrees(run)
+                self.assert_vllm_takes(run.dir / "student")
+        self.assert_merged_model_agrees(runs["qwen3_5"])
+
+    def assert_vllm_takes(self, adapter):
+        """The rules of vllm/lora/peft_helper.py and utils.py, and its default limit on the rank."""
+        config = json.loads((adapter / "adapter_config.json").read_text())
+        refused = ["modules_to_save", "use_dora", "lora_bias", "alora_invocation_tokens"]
+        refused += ["layer_replication", "use_bdlora", "use_qalora"]
+        self.assertEqual([key for key in refused if config.get(key)], [])
+        self.assertEqual((config["bias"], config["init_lora_weights"]), ("none", True))
+        self.assertLessEqual(config["r"], 16)
+        for name in safetensors.torch.load_file(adapter / "adapter_model.safetensors"):
+            self.assertRegex(name, r"^base_model\.model\..*_model\..*\.lora_[AB]\.weight$")
+
+    def assert_merged_model_agrees(self, run):
+        merged = run.folder / "merged"
+        export = ["comd", "export", "--dir", run.dir, "--out", merged]
+        launcher.call(*export, env=comd._process.environment())
+        self.assertEqual(list(merged.glob("adapter*")), [])
+
+        def logits(folder):
+            card = load_as_in_card(folder)
+            with torch.no_grad():
+                return card["model"](**card["processor"](text="what?", return_tensors="pt")).logits
+
+        torch.testing.assert_close(logits(merged), logits(run.dir / "student"), atol=1e-4, rtol=0)
 
     def assert_peft_agrees(self, run):
         student = run.dir / "student"
         out = run.folder / "answers.jsonl"
         with contextlib.redirect_stderr(io.StringIO()):
             predictions = comd.predict(student, self.images, out=out, device="torch-cpu")[:8]
-        card = {"THIS_FOLDER": str(student)}
-        exec(re.search(r"```python\n(.*?)```", (student / "README.md").read_text(), re.S)[1], card)
+        card = load_as_in_card(student)
         model, processor = card["model"], card["processor"]
 
         def answer(prediction):
@@ -302,7 +335,9 @@ class PlacementTests(RunTestCase):
         calls = [json.loads(line) for line in lines[: 3 * 20]]
         self.assertEqual([call["uploads"] for call in calls], 20 * [1, 0, 0])
         self.assertEqual([call["downloads"] for call in calls], 20 * [1, 1, 1])
-        self.assertLess(max(call["other_downloaded_values"] for call in calls), 100)
+        # An image's features go to the cache.
+        for call in calls:
+            self.assertLess(call["other_downloaded_values"], 100 + 10_000 * call["encoded"])
 
     def test_each_gpu_gets_a_worker_and_a_rank(self):
         run = self.new_run(device="cuda", finetune={"min_steps": 0})

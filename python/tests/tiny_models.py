@@ -1,4 +1,4 @@
-"""Builds tiny random models of families that the native engine does not have.
+"""Builds tiny random models for the PyTorch engine, mostly of families that only it has.
 
 They have their families' real processors and architectures, a byte-level tokenizer, and ChatML as
 their chat template.
@@ -16,6 +16,12 @@ import transformers
 
 END_OF_TURN = "<|im_end|>"
 BASIC_TOKENS = ["<pad>", "<s>", "<|im_start|>", END_OF_TURN]
+QWEN_TOKENS = {
+    "vision_start": "<|vision_start|>",
+    "image": "<|image_pad|>",
+    "vision_end": "<|vision_end|>",
+    "video": "<|video_pad|>",
+}
 
 
 def make_tokenizer(tokens=(), **named_tokens):
@@ -64,23 +70,23 @@ def token_ids(tokenizer, names):
     return {f"{name}_token_id": tokenizer.convert_tokens_to_ids(names[name]) for name in names}
 
 
-def qwen2_5_vl():
-    """Multimodal RoPE, and a projector inside the vision encoder."""
-    names = {
-        "vision_start": "<|vision_start|>",
-        "image": "<|image_pad|>",
-        "vision_end": "<|vision_end|>",
-        "video": "<|video_pad|>",
-    }
-    tokenizer = make_tokenizer(names.values())
-    processor = transformers.Qwen2_5_VLProcessor(
+def qwen_processor(processor_type, video_processor):
+    return processor_type(
         image_processor=transformers.Qwen2VLImageProcessor(
             patch_size=4, size={"shortest_edge": 64, "longest_edge": 1024}
         ),
-        tokenizer=tokenizer,
-        video_processor=transformers.Qwen2VLVideoProcessor(),
+        tokenizer=make_tokenizer(QWEN_TOKENS.values()),
+        video_processor=video_processor,
         chat_template=chat_template("<|vision_start|><|image_pad|><|vision_end|>"),
     )
+
+
+def qwen2_5_vl():
+    """Multimodal RoPE, and a projector inside the vision encoder."""
+    processor = qwen_processor(
+        transformers.Qwen2_5_VLProcessor, transformers.Qwen2VLVideoProcessor()
+    )
+    tokenizer = processor.tokenizer
     rope = {"rope_type": "default", "rope_theta": 100.0, "mrope_section": [4, 2, 2]}
     config = transformers.Qwen2_5_VLConfig(
         text_config=text_config(tokenizer, rope_parameters=rope),
@@ -94,7 +100,65 @@ def qwen2_5_vl():
             "window_size": 16,
             "fullatt_block_indexes": [1],
         },
-        **token_ids(tokenizer, names),
+        **token_ids(tokenizer, QWEN_TOKENS),
+    )
+    return processor, config
+
+
+def qwen3_5():
+    """Gated DeltaNet, which is recurrent, in place of some attention layers."""
+    processor = qwen_processor(transformers.Qwen3VLProcessor, transformers.Qwen3VLVideoProcessor())
+    rope = {"rope_type": "default", "rope_theta": 100.0, "partial_rotary_factor": 0.5}
+    config = transformers.Qwen3_5Config(
+        text_config=text_config(
+            processor.tokenizer,
+            head_dim=16,
+            num_hidden_layers=4,
+            layer_types=[*3 * ["linear_attention"], "full_attention"],
+            linear_key_head_dim=8,
+            linear_value_head_dim=8,
+            linear_num_key_heads=2,
+            linear_num_value_heads=2,
+            rope_parameters=rope | {"mrope_section": [2, 1, 1], "mrope_interleaved": True},
+        ),
+        vision_config={
+            "depth": 1,
+            "hidden_size": 16,
+            "intermediate_size": 16,
+            "num_heads": 2,
+            "patch_size": 4,
+            "out_hidden_size": 32,
+            "num_position_embeddings": 64,
+        },
+        **token_ids(processor.tokenizer, QWEN_TOKENS),
+    )
+    return processor, config
+
+
+def llava_1_5():
+    """The paper's student: CLIP's last layer but one, without its class token, and Llama."""
+    tokenizer = make_tokenizer(image_token="<image>")
+    processor = transformers.LlavaProcessor(
+        image_processor=transformers.CLIPImageProcessor(size={"shortest_edge": 16}, crop_size=16),
+        tokenizer=tokenizer,
+        patch_size=4,
+        vision_feature_select_strategy="default",
+        num_additional_image_tokens=1,
+        chat_template=chat_template("<image>\\n"),
+    )
+    config = transformers.LlavaConfig(
+        text_config=text_config(tokenizer, model_type="llama"),
+        vision_config={
+            "model_type": "clip_vision_model",
+            "hidden_size": 16,
+            "intermediate_size": 16,
+            "num_hidden_layers": 2,
+            "num_attention_heads": 2,
+            "image_size": 16,
+            "patch_size": 4,
+        },
+        image_token_index=tokenizer.convert_tokens_to_ids("<image>"),
+        image_seq_length=16,
     )
     return processor, config
 
@@ -173,7 +237,7 @@ def lfm2_vl():
     return processor, config
 
 
-FAMILIES = {family.__name__: family for family in (qwen2_5_vl, gemma4, lfm2_vl)}
+FAMILIES = {family.__name__: family for family in (qwen2_5_vl, qwen3_5, llava_1_5, gemma4, lfm2_vl)}
 
 
 def save_all(folder):

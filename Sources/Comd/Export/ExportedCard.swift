@@ -9,13 +9,21 @@ import Foundation
 package struct ExportedCard {
   /// What the card says before its section on usage.
   private let description: String
-  private let model: Model
+  private let processor: ImageProcessor?
+  private let seesImages: Bool
 
   /// The card of a saved student that is stored in another way; nil if the student has none.
   package init?(_ model: Model, ofStudentAt folder: String) {
+    self.init(
+      ofStudentAt: folder, processor: model.imageProcessor, seesImages: model.imageProcessor != nil)
+  }
+
+  /// - Parameter processor: nil if the model has none, or one that only `transformers` reads.
+  init?(ofStudentAt folder: String, processor: ImageProcessor?, seesImages: Bool) {
     guard let description = ModelCard.description(ofStudentAt: folder) else { return nil }
     self.description = description
-    self.model = model
+    self.processor = processor
+    self.seesImages = seesImages
   }
 
   /// The card of a model that no verdict is about.
@@ -25,8 +33,9 @@ package struct ExportedCard {
   ///   - progress: how far the training has got.
   package init(_ model: Model, base: String?, progress: String) {
     let name = base.map { hubName($0)?.repository ?? lastPart(of: $0) }
-    let tag = ModelCard.pipelineTag(seesImages: model.imageProcessor != nil)
-    self.model = model
+    processor = model.imageProcessor
+    seesImages = model.imageProcessor != nil
+    let tag = ModelCard.pipelineTag(seesImages: seesImages)
     description = """
       \(ModelCard.header("A checkpoint of a student", pipelineTag: tag))
 
@@ -46,8 +55,7 @@ package struct ExportedCard {
       return reporter.warning("\(path) already exists, so it is kept in place of a model card")
     }
     let usage = ModelCard.usage(
-      isAdapter ? .adapter : .merged, seesImages: model.imageProcessor != nil,
-      processor: model.imageProcessor)
+      isAdapter ? .adapter : .merged, seesImages: seesImages, processor: processor)
     try write(Data((description + usage).utf8), toFile: path)
   }
 }

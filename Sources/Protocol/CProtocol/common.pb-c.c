@@ -1443,7 +1443,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[22] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[23] =
 {
   {
     "batch",
@@ -1709,6 +1709,18 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[2
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "freezes_projector",
+    28,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, freezes_projector),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__training_recipe__field_indices_by_name[] = {
   15,   /* field[15] = adapters */
@@ -1719,6 +1731,7 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   8,   /* field[8] = clip_norm */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
+  22,   /* field[22] = freezes_projector */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
   20,   /* field[20] = inference_precision */
@@ -1738,7 +1751,7 @@ static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
   { 24, 18 },
-  { 0, 22 }
+  { 0, 23 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1748,7 +1761,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  22,
+  23,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   2,  comd__training_recipe__number_ranges,

@@ -157,7 +157,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
 }
 
 /// The wire protocol version; incremented with every incompatible change.
-public let protocolVersion = 21
+public let protocolVersion = 22
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -29,6 +29,8 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   public var adapters: LoRAConfig?
   /// With `adapters`, the learning rate of the projector; nil for `learningRate`.
   public var projectorLearningRate: Double?
+  /// With `adapters`, whether the PyTorch engine trains nothing else.
+  public var freezesProjector = false
   /// Whether each epoch has its own learning rate cycle and ends with a validation step, after
   /// which training may stop: see `TrainingPlan.steps(after:)`.
   public var stopsEarly = false

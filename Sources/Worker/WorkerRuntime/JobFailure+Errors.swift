@@ -22,7 +22,7 @@ extension JobFailure {
       switch error.kind {
       case .model: self = .modelUnusable(model, error.description)
       case .memory: self = .outOfMemory(error.description)
-      case .setup, .child: self = .machineFault(error.description)
+      case .setup, .image, .child: self = .machineFault(error.description)
       }
     case let error as FormatError:
       // A file that one machine cannot read may be intact on another.

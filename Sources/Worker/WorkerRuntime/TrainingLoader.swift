@@ -13,6 +13,7 @@ struct TrainingLoader: Sendable {
   let blobs: BlobClient
   /// Nil for the native engine.
   var torch: TorchEngine?
+  var torchCache: TorchModel.FeatureCache?
   var wrapper: (any EngineWrapper)?
 
   /// Runs on the caller's thread, which is the training thread.
@@ -29,7 +30,8 @@ struct TrainingLoader: Sendable {
       let folder = try await library.path(of: plan.model)
       let baseManifest = try await library.baseManifest(of: plan.model)
       objective = TorchObjective(
-        try TorchTrainer(folder: folder, plan.arguments, on: torch), samples: samples,
+        try TorchTrainer(folder: folder, plan.arguments, cache: torchCache, on: torch),
+        samples: samples,
         baseManifest: baseManifest
       ) { try read($0, pin) }
     } else {

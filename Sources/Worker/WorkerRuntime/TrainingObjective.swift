@@ -28,12 +28,20 @@ package protocol TrainingObjective: AnyObject {
     throws -> LossSum
   func validationLoss(of samples: [Int], step: Int) throws -> LossSum
 
+  /// Names the samples that will probably come a step after those of the next `gradient`.
+  func expect(_ samples: [Int])
+
   /// The cost of the work since the last call, and the number of answers that it has skipped.
   func takeWork() -> (cost: WorkCost, skippedAnswers: Int)
 
   /// Returns a function that writes the student into a folder. It may be called on another thread,
   /// as long as the weights do not change.
   func exporter() -> @Sendable (_ folder: String) throws -> Void
+}
+
+extension TrainingObjective {
+  /// Only an engine with a device of its own can prepare samples while it computes others.
+  package func expect(_ samples: [Int]) {}
 }
 
 /// Stands between a worker and its engine. A benchmark makes a tiny model as slow as a real one.
@@ -111,6 +119,7 @@ final class TorchObjective: TrainingObjective {
   private let validation: [TrainingSample]
   private let baseManifest: [UInt8]
   private let image: @Sendable (Digest) throws -> [UInt8]
+  private var upcoming: [TrainingSample] = []
   private var work = (cost: WorkCost(), skippedAnswers: 0)
 
   /// - Parameters:
@@ -133,6 +142,8 @@ final class TorchObjective: TrainingObjective {
   var layout: UInt64 { trainer.layout }
   var sampleCount: Int { samples.count }
   var validationCount: Int { validation.count }
+
+  func expect(_ indices: [Int]) { upcoming = indices.map { samples[$0] } }
 
   func gradient(of indices: [Int], step: Int, into gradient: FloatBuffer?, finished: Finished?)
     throws -> LossSum
@@ -159,7 +170,8 @@ final class TorchObjective: TrainingObjective {
   ) throws -> LossSum {
     let start = ContinuousClock.now
     let outcome = try trainer.loss(
-      of: samples, version: step, image: image, withGradient: withGradient)
+      of: samples, upcoming: upcoming, version: step, image: image, withGradient: withGradient)
+    upcoming = []
     work.cost.trainingSeconds += (.now - start) / .seconds(1)
     work.cost.images += Set(samples.flatMap(\.images)).count
     work.skippedAnswers += outcome.skippedAnswers

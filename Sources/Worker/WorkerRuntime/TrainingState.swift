@@ -73,6 +73,8 @@ struct TrainingState {
       return sum
     }
     let chosen = Array(order.samples(step: step, rank: rank))
+    // A worker mostly keeps its ranks.
+    objective.expect(Array(order.samples(step: step + 1, rank: rank)))
     return try objective.gradient(of: chosen, step: step, into: gradient, finished: finished)
   }
 

@@ -85,7 +85,7 @@ public enum WorkerError: Error, CustomStringConvertible {
     switch self {
     case .folder(let folder, .held(let holder)):
       "\(folder) is in use by another worker"
-        + (holder.map { ", process \($0)" } ?? "") + "; give each worker its own --dir"
+        + (holder.map { ", \($0)" } ?? "") + "; give each worker its own --dir"
     case .noPort(let ports, let error):
       "a worker needs two free ports in \(ports.lowerBound)-\(ports.upperBound) for other workers; "
         + "choose another range with --ports. Last error: \(error)"
@@ -168,9 +168,9 @@ public struct WorkerService: Sendable {
       log: log)
     let share = BlobShare(server: sharing, cache: cache, log: log)
     let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
+    let featureFolder = (options.sharedFolder ?? folder) + "/features"
     let features = FeatureFiles(
-      folder: (options.sharedFolder ?? folder) + "/features", kernelSet: compute.kernelSet,
-      bytesMax: options.featureBytes)
+      folder: featureFolder, kernelSet: compute.kernelSet, bytesMax: options.featureBytes)
     let library = ModelLibrary(
       blobs: blobs, folder: URL(filePath: folder + "/models").standardizedFileURL.path,
       features: features)
@@ -181,7 +181,9 @@ public struct WorkerService: Sendable {
     let rank = try TrainingWorker(
       me: me,
       loader: TrainingLoader(
-        library: library, blobs: blobs, torch: torch, wrapper: options.wrapper), mesh: mesh,
+        library: library, blobs: blobs, torch: torch,
+        torchCache: TorchModel.FeatureCache(folder: featureFolder, bytesMax: options.featureBytes),
+        wrapper: options.wrapper), mesh: mesh,
       members: members, activity: activity, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)

@@ -6,7 +6,9 @@ import Testing
 
 @Suite("The settings of a run with the PyTorch engine")
 struct DeviceSettingsTests {
-  private func resolve(_ keys: String = "", student: String = "", gpus: Int? = 1) throws
+  private func resolve(
+    _ keys: String = "", student: String = "", gpus: Int? = 1, keeping kept: ChosenDefaults? = nil
+  ) throws
     -> RunSettings
   {
     var environment = RunEnvironment(folder: "/runs/a")
@@ -19,7 +21,7 @@ struct DeviceSettingsTests {
       \(keys)
       """
     return try GivenSettings(yaml: yaml, file: "/a")
-      .resolve(inputs: .unchecked, environment: environment).settings
+      .resolve(inputs: .unchecked, environment: environment, keeping: kept).settings
   }
 
   @Test(
@@ -30,6 +32,25 @@ struct DeviceSettingsTests {
     #expect(settings.finetune.adapters != nil)
     #expect(settings.finetune.virtualRanks == ranks && settings.pretrain.virtualRanks == ranks)
     #expect(settings.finetune.batch == 2 * ranks)
+  }
+
+  @Test(
+    "freeze the projector, unless something asks for training it",
+    arguments: [
+      ("", true), ("finetune: { freeze_projector: false }", false),
+      ("finetune: { projector_learning_rate: 1e-4 }", false),
+    ])
+  func projector(keys: String, isFrozen: Bool) throws {
+    let finetune = try resolve(keys).finetune
+    #expect(finetune.freezesProjector == isFrozen)
+    #expect(finetune.projectorLearningRate == (isFrozen ? nil : 1e-4))
+  }
+
+  @Test("keep training the projector in a run of 4.0")
+  func keptProjector() throws {
+    var kept = ChosenDefaults()
+    kept.keepUnset("finetune.freeze_projector")
+    #expect(try !resolve(keeping: kept).finetune.freezesProjector)
   }
 
   @Test(

@@ -175,6 +175,7 @@ package struct RandomMessages: RandomValues {
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
     (arguments.stopsEarly, arguments.savesBF16) = (pick([false, true]), pick([false, true]))
+    arguments.freezesProjector = pick([false, true])
     arguments.projectorLearningRate = pick([nil, 5e-5])
     arguments.inferencePrecision = pick(Precision.allCases)
     return TrainingPlan(

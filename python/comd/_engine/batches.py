@@ -1,108 +1,142 @@
-"""Collates sequences into a model's inputs. An image is preprocessed and encoded once a batch."""
+"""Runs a model on sequences, in micro-batches that are planned to fit into the device's memory."""
 
-from collections.abc import Callable, Iterator, Mapping
+import contextlib
+from collections.abc import Callable, Iterator
 from collections.abc import Sequence as SequenceOf
-from inspect import signature
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import torch
 
-from comd._engine import devices
-from comd._engine.errors import (
-    InsufficientMemoryError,
-    SequenceError,
-    TooLongError,
-    UnsupportedModelError,
-    first_line,
-    notices,
-)
+from comd._engine import branches, devices, memory
+from comd._engine.cache import DiskCache
+from comd._engine.errors import InsufficientMemoryError, SequenceError, notices
+from comd._engine.images import ImageSource
 from comd._engine.models import Model
+from comd._engine.openings import Encoded, Sequence, SequenceEncoder
 from comd._engine.prompts import ChatFormat, Prompt
+from comd._engine.rows import Row, Shape, micro_batches, shape_of, shared_rows
 
-Item = TypeVar("Item")
 Result = TypeVar("Result")
-# Pillow's images, by name.
-Images = Mapping[str, Any]
-
-
-class Sequence(NamedTuple):
-    """One row of a batch: a prompt, and the tokens that follow it."""
-
-    prompt: Prompt
-    continuation: list[int]
-
-
-class Encoding(NamedTuple):
-    """The processor's and the vision encoder's output for one prompt.
-
-    Attributes:
-        per_token: `input_ids` and other values for each token, such as `token_type_ids`.
-        per_image: (images, ...) values that the decoder needs too, such as `image_grid_thw`.
-        features: (image tokens, hidden) for the decoder's input, then for each deepstack layer.
-    """
-
-    per_token: dict[str, list[int]]
-    per_image: dict[str, Any]
-    features: list[Any]
+# A larger forward pass is no faster.
+CPU_TOKENS_MAX = 4096
+GPU_TOKENS_MAX = 32768
+# The largest share of padding in a micro-batch. Generation gains more from further rows.
+PADDING_MAX = 0.25
+# The largest relative error of a branch's logits that rounding explains.
+BRANCH_TOLERANCES = {"f32": 1e-3, "bf16": 0.05}
+SEPARATE_ROWS_NOTICE = (
+    "this model cannot keep several questions apart in one row, so each repeats its image's "
+    "tokens. Training and choices take more time and memory"
+)
 
 
 class Batcher:
-    """Runs a model on sequences, in micro-batches that fit into the device's memory."""
+    """Runs a model on sequences.
 
-    def __init__(self, model: Model, on_progress: Callable[[], None]) -> None:
+    Attributes:
+        budget: the bytes within which micro-batches are planned, including the weights.
+        tokens_max: of a micro-batch's forward pass, including the padding.
+        shares_rows: by whether the opening has images, once that has been tried.
+    """
+
+    def __init__(
+        self,
+        model: Model,
+        budget: float,
+        on_progress: Callable[[], None],
+        cache: DiskCache | None = None,
+    ) -> None:
         """`on_progress` is called whenever the device has done some work."""
         self.model = model
         self.chat = ChatFormat(model.processor)
+        self.encoder = SequenceEncoder(model, self.chat, cache)
         self.on_progress = on_progress
-        # A CPU gains little from larger batches, and the kernel kills rather than refuses.
-        self.largest_size = 16 if model.device.type == "cpu" else 64
-        self.micro_batch_size = self.largest_size
-        # The containers in which the vision encoder has returned its features.
-        self.output_type: Any = None
-        self.has_feature_lists = False
+        self.plan = memory.plan(model)
+        self.budget = budget
+        self.tokens_max = CPU_TOKENS_MAX if model.device.type == "cpu" else GPU_TOKENS_MAX
+        self.shares_rows: dict[bool, bool] = {}
 
     def map(
-        self, items: SequenceOf[Item], compute: Callable[[SequenceOf[Item]], Result]
-    ) -> Iterator[tuple[SequenceOf[Item], Result | SequenceError]]:
-        """Yields micro-batches in order, with their results. An invalid item comes alone.
+        self,
+        sequences: SequenceOf[Sequence],
+        images: ImageSource,
+        compute: Callable[[list[Row]], Result],
+        new_tokens: int = 0,
+        upcoming: SequenceOf[Prompt] = (),
+    ) -> Iterator[tuple[list[int], Result | SequenceError]]:
+        """Yields the numbers of each micro-batch's sequences, and its result or why it is invalid.
 
         Args:
-            compute: has no effect if it fails, because it is called again with fewer items.
+            compute: has no effect if it fails, because it is called again with fewer sequences.
+            new_tokens: the most that `compute` generates. Then each sequence has its own row.
+            upcoming: the prompts of a later call, whose images are prepared meanwhile.
 
         Raises:
-            InsufficientMemoryError: a single item does not fit.
+            InsufficientMemoryError: a single sequence does not fit.
         """
-        size = len(items)
-        while items:
-            batch = items[: min(size, self.micro_batch_size)]
-            result: Result | SequenceError | None = None
+        pending = []
+        for number, sequence in enumerate(self.encoder.encode(sequences, images, self.on_progress)):
+            if isinstance(sequence, SequenceError):
+                yield [number], sequence
+            else:
+                pending.append(sequence)
+        self.encoder.expect(upcoming, images)
+        batches = self.planned(pending, new_tokens)
+        while batches:
+            results = []
             try:
-                result = compute(batch)
-            except SequenceError as error:
-                if len(batch) > 1:
-                    size = len(batch) // 2
-                    continue
-                result = error
+                results.append(compute(batches[0]))
             except Exception as error:
                 if not devices.is_out_of_memory(error):
                     raise
             self.on_progress()
             # Only here has the exception released the tensors of its traceback.
-            if result is None:
-                self.use_less_memory(len(batch))
-                continue
-            yield batch, result
-            items = items[len(batch) :]
-            size = len(items)
+            if results:
+                yield [each.number for row in batches.pop(0) for each in row.sequences], results[0]
+            else:
+                self.use_less_memory(batches[0], new_tokens)
+                pending = [each for rows in batches for row in rows for each in row.sequences]
+                batches = self.planned(pending, new_tokens)
 
-    def use_less_memory(self, failed_size: int) -> None:
-        devices.release_memory(self.model.device)
-        if failed_size > 1:
-            self.micro_batch_size = failed_size // 2
-            notices.warning(f"out of memory: the micro-batch size is now {self.micro_batch_size}")
-        elif self.model.trained and not self.model.uses_checkpointing:
+    def planned_bytes(self, shape: Shape, new_tokens: int) -> float:
+        if new_tokens:
+            return self.plan.generation(shape, new_tokens)
+        if torch.is_grad_enabled():
+            return self.plan.training(shape, self.model.uses_checkpointing)
+        return self.plan.forward(shape)
+
+    def planned(self, sequences: list[Encoded], new_tokens: int) -> list[list[Row]]:
+        def fits(shape: Shape) -> bool:
+            is_short = new_tokens > 0 or shape.tokens <= self.tokens_max
+            return is_short and self.planned_bytes(shape, new_tokens) <= self.budget
+
+        if new_tokens:
+            return micro_batches(list(map(Row, sequences)), fits, padding_max=1)
+        alone = (Shape(1, len(each.tokens), each.outputs) for each in sequences)
+        if self.can_checkpoint and any(self.planned_bytes(each, 0) > self.budget for each in alone):
             self.model.enable_checkpointing()
-            self.micro_batch_size = self.largest_size
+            notices.warning("gradient checkpointing is on, because a sample needs it to fit")
+        rows: list[Row] = []
+        for row in shared_rows(sequences, fits):
+            rows += (
+                [row] if not row.has_branches or self.can_share(row) else map(Row, row.sequences)
+            )
+        return micro_batches(rows, fits, PADDING_MAX)
+
+    @property
+    def can_checkpoint(self) -> bool:
+        return torch.is_grad_enabled() and not self.model.uses_checkpointing
+
+    def use_less_memory(self, failed: list[Row], new_tokens: int) -> None:
+        """The plan was wrong, or another program has taken some of the memory."""
+        devices.release_memory(self.model.device)
+        shape = shape_of(failed)
+        if sum(len(row.sequences) for row in failed) > 1:
+            fixed = self.planned_bytes(Shape(0, 0, 0), new_tokens)
+            self.budget = (fixed + self.planned_bytes(shape, new_tokens)) / 2
+            notices.warning(f"out of memory with {shape.tokens} tokens: micro-batches are halved")
+        elif self.can_checkpoint:
+            self.model.enable_checkpointing()
             notices.warning("out of memory: gradient checkpointing is now on")
         else:
             raise InsufficientMemoryError(
@@ -110,184 +144,105 @@ class Batcher:
                 "lower --resolution or a smaller model"
             )
 
-    def logits(self, sequences: SequenceOf[Sequence], images: Images) -> tuple[Any, list[int]]:
-        """Runs the forward pass.
+    def can_share(self, row: Row) -> bool:
+        has_images = row.opening.images is not None
+        if has_images not in self.shares_rows:
+            with torch.no_grad():
+                error = self.branch_error(row.sequences[0])
+            self.shares_rows[has_images] = error <= BRANCH_TOLERANCES[self.model.precision]
+            if not self.shares_rows[has_images]:
+                notices.warning(SEPARATE_ROWS_NOTICE)
+        return self.shares_rows[has_images]
 
-        Returns:
-            The f32 logits after each prompt and after each token of its continuation, as
-            (positions, vocabulary), and the length of each sequence.
+    def branch_error(self, sequence: Encoded) -> float:
+        """How much the logits of a branch differ from those that it has in a row of its own."""
+
+        def continued(number: int, text: str) -> Encoded:
+            tokens = self.chat.tokenizer.encode(text, add_special_tokens=False)
+            per_token = {
+                name: values + (tokens if name == "input_ids" else values[-1:] * len(tokens))
+                for name, values in sequence.per_token.items()
+            }
+            return Encoded(number, sequence.opening, per_token, len(tokens))
+
+        row = Row(continued(0, "one two three four five six seven eight nine ten " * 2))
+        branch = continued(1, "a red")
+        row.add(branch)
+        found = self.logits([row], row.outputs[branch.number])
+        alone = Row(branch)
+        expected = self.logits([alone], alone.outputs[branch.number])
+        spread = expected - expected.mean(-1, keepdim=True)
+        difference = found - found.mean(-1, keepdim=True) - spread
+        return float((difference.norm() / spread.norm()).item())
+
+    def logprobs(self, rows: list[Row], wanted: SequenceOf[tuple[int, int, int]]) -> Any:
+        """Runs the forward pass, and returns (wanted) logprobs on the device.
+
+        Args:
+            wanted: a sequence's number, how many tokens of its continuation precede a token, and
+                that token.
         """
-        inputs, lengths = self.inputs(sequences, images, pads_left=False)
-        width = max(lengths)
-        positions = [
-            row * width + position
-            for row, (sequence, length) in enumerate(zip(sequences, lengths, strict=True))
-            for position in range(length - len(sequence.continuation) - 1, length)
+        width = shape_of(rows).width
+        outputs = {
+            number: [row_index * width + index for index in indices]
+            for row_index, row in enumerate(rows)
+            for number, indices in row.outputs.items()
+        }
+        # The end of a common prefix predicts the first token of every branch.
+        positions: dict[int, int] = {}
+        places = [
+            (positions.setdefault(outputs[number][depth], len(positions)), token)
+            for number, depth, token in wanted
         ]
+        logprobs = self.logits(rows, list(positions)).log_softmax(-1)
+        indices, tokens = torch.tensor(places).to(self.model.device).T
+        return logprobs[indices, tokens]
+
+    def logits(self, rows: list[Row], positions: list[int]) -> Any:
+        """(positions, vocabulary) in f32. The positions count through all padded rows."""
+        network = self.model.network
+        inputs = self.inputs(rows, pads_left=False)
         wanted = torch.tensor(positions).to(self.model.device)
 
         # The logits of all positions would take more memory than the rest of the forward pass.
         def keep_wanted(_: Any, arguments: tuple[Any, ...]) -> Any:
             return arguments[0].flatten(0, 1).index_select(0, wanted)[None]
 
-        head = self.model.network.get_output_embeddings()
-        with head.register_forward_pre_hook(keep_wanted):
-            return self.model.network(**inputs, use_cache=False).logits[0].float(), lengths
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(self.model.autocast())
+            stack.enter_context(
+                network.get_output_embeddings().register_forward_pre_hook(keep_wanted)
+            )
+            if any(row.has_branches for row in rows):
+                width = shape_of(rows).width
+                # A token of padding attends only to itself.
+                depths = [row.depths + [0] * (width - len(row)) for row in rows]
+                ends = [[*row.ends, *range(len(row) + 1, width + 1)] for row in rows]
+                tree = torch.tensor([depths, ends]).to(self.model.device)
+                stack.enter_context(branches.separated(network.get_decoder(), *tree))
+            return network(**inputs, use_cache=False).logits[0].float()
 
-    def inputs(
-        self, sequences: SequenceOf[Sequence], images: Images, pads_left: bool
-    ) -> tuple[dict[str, Any], list[int]]:
-        """The keyword arguments of the model, on its device, and the length of each sequence.
-
-        Raises:
-            SequenceError: a sequence is too long, or the processor rejects it.
-        """
-        rows = self.encode(sequences, images)
-        lengths = [len(row.per_token["input_ids"]) for row in rows]
+    def inputs(self, rows: list[Row], pads_left: bool) -> dict[str, Any]:
+        """The keyword arguments of the model, on its device."""
+        width = shape_of(rows).width
         inputs = {}
         for name in sorted({name for row in rows for name in row.per_token}):
             filler = self.model.tokenizer.pad_token_id if name == "input_ids" else 0
             padded = []
-            for row, length in zip(rows, lengths, strict=True):
-                values = row.per_token.get(name, [0] * length)
-                padding = [filler] * (max(lengths) - length)
+            for row in rows:
+                values = row.per_token.get(name, [0] * len(row))
+                padding = [filler] * (width - len(row))
                 padded.append(padding + values if pads_left else values + padding)
             inputs[name] = torch.tensor(padded).to(self.model.device)
-        if with_images := [row for row in rows if row.features]:
-            for name in with_images[0].per_image:
-                inputs[name] = torch.cat([row.per_image[name] for row in with_images])
-            levels = zip(*(row.features for row in with_images), strict=True)
-            output = self.encoder_output([torch.cat(level) for level in levels])
-            inputs["mm_encoder_outputs"] = {"image": output}
-        return inputs, lengths
-
-    def encode(self, sequences: SequenceOf[Sequence], images: Images) -> list[Encoding]:
-        """Encodes the first prompt with each opening, and derives the others from it."""
-        rows: dict[int, Encoding] = {}
-        while len(rows) < len(sequences):
-            pending = [index for index in range(len(sequences)) if index not in rows]
-            first_prompts: dict[str, Prompt] = {}
-            for index in pending:
-                first_prompts.setdefault(sequences[index].prompt.opening, sequences[index].prompt)
-            encodings = self.encode_prompts(list(first_prompts.values()), images)
-            for index in pending:
-                opening = sequences[index].prompt.opening
-                row = derive(sequences[index], first_prompts[opening], encodings[opening])
-                if row is not None:
-                    self.require_fit(len(row.per_token["input_ids"]))
-                    rows[index] = row
-        return [rows[index] for index in range(len(sequences))]
-
-    def require_fit(self, length: int) -> None:
-        # The sequence is followed by the token that the model predicts.
-        if length >= self.model.context_length:
-            raise TooLongError(length + 1, self.model.context_length)
-
-    def encode_prompts(self, prompts: list[Prompt], images: Images) -> dict[str, Encoding]:
-        """The encoding of each prompt, by its opening."""
-        encodings = {
-            prompt.opening: Encoding(
-                {"input_ids": prompt.tokens, "attention_mask": [1] * len(prompt.tokens)}, {}, []
-            )
-            for prompt in prompts
-            if not prompt.images
-        }
-        prompts = [prompt for prompt in prompts if prompt.images]
-        if not prompts:
-            return encodings
-        processed = self.process(prompts, images)
-        mask = processed["attention_mask"].bool()
-        self.require_fit(int(mask.sum(1).max()))
-        per_token = {name: value for name, value in processed.items() if value.shape == mask.shape}
-        others = {
-            name: value.to(self.model.device)
-            for name, value in processed.items()
-            if name not in per_token
-        }
-        is_image_token = processed["input_ids"] == self.model.network.config.image_token_id
-        features = self.image_features(others, is_image_token.sum(1).tolist())
-        image_counts = [len(prompt.images) for prompt in prompts]
-        per_image = {
-            name: value.split(image_counts)
-            for name, value in others.items()
-            if not name.startswith("pixel_") and len(value) == sum(image_counts)
-        }
-        for row, prompt in enumerate(prompts):
-            encodings[prompt.opening] = Encoding(
-                {name: value[row][mask[row]].tolist() for name, value in per_token.items()},
-                {name: parts[row] for name, parts in per_image.items()},
-                [level[row] for level in features],
-            )
-        return encodings
-
-    def process(self, prompts: list[Prompt], images: Images) -> dict[str, Any]:
-        try:
-            processed = self.model.processor(
-                text=[prompt.text for prompt in prompts],
-                images=[[images[name] for name in prompt.images] for prompt in prompts],
-                add_special_tokens=self.chat.adds_special_tokens,
-                padding=True,
-                return_tensors="pt",
-            )
-        except (ValueError, IndexError) as error:
-            raise SequenceError(f"the processor fails: {first_line(error)}") from error
-        return {name: value for name, value in processed.items() if torch.is_tensor(value)}
-
-    def image_features(self, inputs: dict[str, Any], token_counts: list[int]) -> list[list[Any]]:
-        """Runs the vision encoder and the projector. Returns each prompt's features, by level."""
-        encoder = self.model.network.base_model.get_image_features
-        dtype = self.model.network.get_input_embeddings().weight.dtype
-        arguments = {
-            name: value.to(dtype) if value.is_floating_point() else value
-            for name, value in inputs.items()
-            if name in signature(encoder).parameters
-        }
-        output = encoder(**arguments, return_dict=True)
-        self.output_type = type(output)
-        self.has_feature_lists = not torch.is_tensor(output.pooler_output)
-        levels = []
-        for level in [output.pooler_output, *(output.get("deepstack_features") or ())]:
-            tokens = torch.cat([part.reshape(-1, part.shape[-1]) for part in level])
-            if len(tokens) != sum(token_counts):
-                raise UnsupportedModelError(
-                    f"its processor writes {sum(token_counts)} image tokens, but its vision "
-                    f"encoder returns {len(tokens)}"
-                )
-            levels.append(list(tokens.split(token_counts)))
-        return levels
-
-    def encoder_output(self, levels: list[Any]) -> Any:
-        """Features in the containers in which this model's vision encoder returns them."""
-        wrapped = [[level] if self.has_feature_lists else level[None] for level in levels]
-        deepstack = {"deepstack_features": wrapped[1:]} if wrapped[1:] else {}
-        return self.output_type(pooler_output=wrapped[0], **deepstack)
-
-
-def derive(sequence: Sequence, first: Prompt, encoding: Encoding) -> Encoding | None:
-    """The encoding of a sequence, from that of another prompt with the same opening.
-
-    The processor has only expanded the placeholders, so the tokens after them can be exchanged.
-
-    Returns:
-        None if the prompts already differ in a token that the expansion has changed.
-    """
-    tokens = sequence.prompt.tokens + sequence.continuation
-    expanded = encoding.per_token["input_ids"]
-    shared = common_length(first.tokens, sequence.prompt.tokens)
-    replaced = len(first.tokens) - shared
-    if replaced > common_length(first.tokens[::-1], expanded[::-1]):
-        return None
-    kept = len(expanded) - replaced
-    rest = tokens[shared:]
-    per_token = {
-        # A prompt ends with text, so its last value is the one for text.
-        name: values[:kept] + (rest if name == "input_ids" else values[-1:] * len(rest))
-        for name, values in encoding.per_token.items()
-    }
-    return encoding._replace(per_token=per_token)
-
-
-def common_length(first: list[int], second: list[int]) -> int:
-    """The length of the longest common prefix."""
-    pairs = enumerate(zip(first, second, strict=False))
-    return next((index for index, (a, b) in pairs if a != b), min(len(first), len(second)))
+        images = {row.opening.key: row.opening.images for row in rows if row.opening.images}
+        if openings := [row.opening for row in rows if row.opening.key in images]:
+            for name in openings[0].per_image:
+                parts = [opening.per_image[name] for opening in openings]
+                inputs[name] = torch.cat(parts).to(self.model.device)
+            vision = self.encoder.vision
+            features = {key: vision.features(frozen) for key, frozen in images.items()}
+            levels = zip(*(features[opening.key] for opening in openings), strict=True)
+            inputs["mm_encoder_outputs"] = {
+                "image": vision.model_input(list(map(torch.cat, levels)))
+            }
+        return inputs

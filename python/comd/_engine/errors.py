@@ -13,7 +13,7 @@ class EngineError(Exception):
 
 
 class SetupError(EngineError):
-    """A package or the device is missing on this machine."""
+    """This machine lacks a package or a working device, or cannot read or write a file."""
 
     kind = "setup"
 
@@ -26,6 +26,12 @@ class UnsupportedModelError(EngineError):
 
 class InsufficientMemoryError(EngineError):
     kind = "memory"
+
+
+class UnreadableImageError(EngineError):
+    """The program has not sent an image's file, and knows why."""
+
+    kind = "image"
 
 
 class SequenceError(EngineError):

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 import torch
 import transformers
 
-from comd._engine.batches import Batcher, Images, Sequence, common_length
-from comd._engine.errors import SequenceError, UnsupportedModelError, notices
+from comd._engine.batches import Batcher
+from comd._engine.errors import SequenceError, UnsupportedModelError
+from comd._engine.images import ImageSource
+from comd._engine.openings import Sequence, common_length
 from comd._engine.prompts import Message
-
-# A request that needs more rows for its choices gets a warning.
-QUIET_ROWS_MAX = 20
+from comd._engine.rows import Row
 
 
 class GenerationRequest(NamedTuple):
@@ -61,7 +61,7 @@ class Scores(NamedTuple):
 def generate(
     batcher: Batcher,
     requests: list[GenerationRequest],
-    images: Images,
+    images: ImageSource,
     kept_special_tokens: SequenceOf[str] = (),
 ) -> list[Generation | SequenceError]:
     """Answers each request. Of the model's `generation_config.json`, only the EOS tokens apply."""
@@ -79,37 +79,53 @@ def generate(
         if token.special and token.content not in kept_special_tokens
     }
 
-    def compute(batch: SequenceOf[GenerationRequest]) -> list[Generation]:
-        sequences = [Sequence(batcher.chat.prompt(request.messages), []) for request in batch]
-        inputs, lengths = batcher.inputs(sequences, images, pads_left=True)
+    results: dict[int, Generation | SequenceError] = {}
+    indices = []
+    sequences = []
+    for index, request in enumerate(requests):
+        try:
+            sequences.append(Sequence(batcher.chat.prompt(request.messages), []))
+            indices.append(index)
+        except SequenceError as error:
+            results[index] = error
+
+    def compute(rows: list[Row]) -> list[Generation]:
+        batch = [requests[indices[row.sequences[0].number]] for row in rows]
         limits = [
-            min(request.max_tokens, model.context_length - length)
-            for request, length in zip(batch, lengths, strict=True)
+            min(request.max_tokens, model.context_length - len(row))
+            for request, row in zip(batch, rows, strict=True)
         ]
+        inputs = batcher.inputs(rows, pads_left=True)
         sampler = Sampler(batcher, batch, limits, stop_tokens)
-        model.network.generate(**inputs, max_new_tokens=max(limits), logits_processor=[sampler])
+        with model.autocast():
+            model.network.generate(**inputs, max_new_tokens=max(limits), logits_processor=[sampler])
         generations = []
-        for row, request in enumerate(batch):
-            tokens = sampler.tokens[row]
+        for row, request, limit, (tokens, logprobs) in zip(
+            rows, batch, limits, sampler.answers(), strict=True
+        ):
             stop = "stop_token"
-            if len(tokens) == limits[row]:
-                stop = "max_tokens" if len(tokens) == request.max_tokens else "context_full"
+            if len(tokens) == limit:
+                stop = "max_tokens" if limit == request.max_tokens else "context_full"
             text = model.tokenizer.decode([token for token in tokens if token not in hidden_tokens])
-            generations.append(Generation(text, tokens, sampler.logprobs[row], stop, lengths[row]))
+            generations.append(Generation(text, tokens, logprobs, stop, len(row)))
         return generations
 
-    results: list[Generation | SequenceError] = []
+    longest = max((request.max_tokens for request in requests), default=1)
     with torch.no_grad():
-        for _, result in batcher.map(requests, compute):
-            results += [result] if isinstance(result, SequenceError) else result
-    return results
+        for numbers, result in batcher.map(
+            sequences, images, compute, min(longest, model.context_length)
+        ):
+            outcomes = [result] if isinstance(result, SequenceError) else result
+            results.update(zip((indices[number] for number in numbers), outcomes, strict=True))
+    return [results[index] for index in range(len(requests))]
 
 
 class Sampler:
     """A logits processor that chooses each row's token, and leaves greedy search no other.
 
     transformers has one temperature, one random generator and one token limit for a whole batch.
-    Here each request has its own, so that its answer does not depend on its neighbors.
+    Here each request has its own, so that its answer does not depend on its neighbors. The tokens
+    stay on the device until the end, because each copy makes the host wait.
     """
 
     def __init__(
@@ -120,58 +136,70 @@ class Sampler:
         stop_tokens: list[int],
     ) -> None:
         self.on_progress = batcher.on_progress
-        self.requests = requests
         self.limits = limits
         self.stop_tokens = stop_tokens
         self.generators = [random.Random(request.seed) for request in requests]
-        self.active = set(range(len(requests)))
-        self.tokens: list[list[int]] = [[] for _ in requests]
-        self.logprobs: list[list[float]] = [[] for _ in requests]
+        self.is_greedy = all(request.temperature == 0 for request in requests)
+        settings = [
+            (request.temperature, request.top_p, limit)
+            for request, limit in zip(requests, limits, strict=True)
+        ]
+        # (batch, 1) each.
+        on_device = torch.tensor(settings, dtype=torch.float32).to(batcher.model.device)
+        self.temperature, self.top_p, self.steps_max = on_device.split(1, dim=1)
+        # For each step, (batch, 1).
+        self.tokens: list[Any] = []
+        self.logprobs: list[Any] = []
 
     def __call__(self, input_ids: Any, logits: Any) -> Any:
         """Takes and returns (batch, vocabulary) logits."""
         self.on_progress()
         logprobs = logits.float().log_softmax(-1)
-        chosen = logprobs.argmax(-1)
-        for row in self.active:
-            if self.requests[row].temperature > 0:
-                chosen[row] = sample(logprobs[row], self.requests[row], self.generators[row])
-        tokens = chosen.tolist()
-        values = logprobs.gather(1, chosen[:, None])[:, 0].tolist()
-        for row in sorted(self.active):
-            require_numbers([values[row]])
-            if tokens[row] not in self.stop_tokens:
-                self.tokens[row].append(tokens[row])
-                self.logprobs[row].append(values[row])
-            if tokens[row] in self.stop_tokens or len(self.tokens[row]) == self.limits[row]:
-                self.active.remove(row)
-        forced = [
-            token if row in self.active else self.stop_tokens[0] for row, token in enumerate(tokens)
-        ]
-        indices = torch.tensor(forced).to(logits.device)[:, None]
-        return torch.full_like(logits, -math.inf).scatter(1, indices, 0.0)
+        chosen = logprobs.argmax(-1, keepdim=True)
+        if not self.is_greedy:
+            draws = torch.tensor([[each.random()] for each in self.generators]).to(logits.device)
+            sampled = sample(logprobs, self.temperature, self.top_p, draws)
+            chosen = torch.where(self.temperature > 0, sampled, chosen)
+        self.tokens.append(chosen)
+        self.logprobs.append(logprobs.gather(1, chosen))
+        forced = chosen.masked_fill(self.steps_max <= len(self.tokens), self.stop_tokens[0])
+        return torch.full_like(logits, -math.inf).scatter(1, forced, 0.0)
+
+    def answers(self) -> list[tuple[list[int], list[float]]]:
+        """Each row's tokens and their logprobs, without the stop token."""
+        answers = []
+        rows = (torch.cat(steps, dim=1).tolist() for steps in (self.tokens, self.logprobs))
+        for tokens, logprobs, limit in zip(*rows, self.limits, strict=True):
+            stops = (index for index, token in enumerate(tokens) if token in self.stop_tokens)
+            length = min(next(stops, limit), limit)
+            require_numbers(logprobs[: min(length + 1, limit)])
+            answers.append((tokens[:length], logprobs[:length]))
+        return answers
 
 
-def sample(logprobs: Any, request: GenerationRequest, generator: random.Random) -> Any:
-    """Draws a token from (vocabulary) logprobs, with temperature and nucleus sampling."""
-    scaled = (logprobs - logprobs.max()) / max(request.temperature, 1e-6)
+def sample(logprobs: Any, temperature: Any, top_p: Any, draws: Any) -> Any:
+    """Draws (batch, 1) tokens from (batch, vocabulary) logprobs, with nucleus sampling.
+
+    Args:
+        temperature: (batch, 1), as are the others.
+        draws: uniform between 0 and 1.
+    """
+    scaled = (logprobs - logprobs.amax(-1, keepdim=True)) / temperature.clamp(min=1e-6)
     probabilities, order = scaled.softmax(-1).sort(descending=True, stable=True)
-    cumulative = probabilities.cumsum(0)
-    is_in_nucleus = cumulative - probabilities < request.top_p
-    target = generator.random() * (cumulative * is_in_nucleus).max()
-    return order[(cumulative < target).sum()]
+    cumulative = probabilities.cumsum(-1)
+    is_in_nucleus = cumulative - probabilities < top_p
+    target = draws * (cumulative * is_in_nucleus).amax(-1, keepdim=True)
+    return order.gather(1, (cumulative < target).sum(-1, keepdim=True))
 
 
 def score(
-    batcher: Batcher, requests: list[ScoringRequest], images: Images
+    batcher: Batcher, requests: list[ScoringRequest], images: ImageSource
 ) -> list[Scores | SequenceError]:
-    """Scores the choices of each request. Choices that differ only in their last token share a row.
-
-    The rows of a request share its images' features, but each repeats the prompt.
-    """
+    """Scores the choices of each request. Like answers in training, they share a row."""
     results: dict[int, Scores | SequenceError] = {}
     choices: dict[int, list[list[int]]] = {}
-    rows: list[tuple[int, Sequence]] = []
+    indices = []
+    sequences = []
     for index, request in enumerate(requests):
         try:
             prompt = batcher.chat.prompt(request.messages)
@@ -183,34 +211,39 @@ def score(
             results[index] = SequenceError("a choice has no tokens")
             continue
         choices[index] = tokens if request.scores_all_tokens else distinguishing_prefixes(tokens)
-        paths = longest_paths(choices[index])
-        if len(paths) > QUIET_ROWS_MAX:
-            notices.warning("scoring this many choices is slow, because most repeat the prompt")
-        rows += [(index, Sequence(prompt, path)) for path in paths]
+        for path in longest_paths(choices[index]):
+            indices.append(index)
+            sequences.append(Sequence(prompt, path))
+    # For each request and prefix of a choice, the tokens that may follow.
+    following: dict[tuple[int, ...], set[int]] = {}
+    for index, tokens in choices.items():
+        for choice in tokens:
+            for depth, token in enumerate(choice):
+                following.setdefault((index, *choice[:depth]), set()).add(token)
 
-    def compute(batch: SequenceOf[tuple[int, Sequence]]) -> dict[tuple[int, ...], float]:
+    def compute(rows: list[Row]) -> dict[tuple[int, ...], float]:
         """The logprobs of the last token of each prefix of a choice, by request and prefix."""
-        logits, lengths = batcher.logits([sequence for _, sequence in batch], images)
-        logprobs = logits.log_softmax(-1)
         places = {}
-        start = 0
-        for (index, sequence), length in zip(batch, lengths, strict=True):
-            prompt_tokens[index] = length - len(sequence.continuation)
-            for choice in choices[index]:
-                for depth in range(common_length(choice[:-1], sequence.continuation) + 1):
-                    places[(index, *choice[: depth + 1])] = (start + depth, choice[depth])
-            start += len(sequence.continuation) + 1
-        positions, tokens = torch.tensor(list(places.values())).to(logprobs.device).T
-        values = logprobs[positions, tokens].tolist()
+        for sequence in (each for row in rows for each in row.sequences):
+            index, path = indices[sequence.number], sequences[sequence.number].continuation
+            prompt_tokens[index] = len(sequence.tokens) - len(path)
+            for depth in range(len(path) + 1):
+                places[(index, *path[:depth])] = (sequence.number, depth)
+        wanted = {
+            (*prefix, token): (*place, token)
+            for prefix, place in places.items()
+            for token in following[prefix]
+        }
+        values = batcher.logprobs(rows, list(wanted.values())).tolist()
         require_numbers(values)
-        return dict(zip(places, values, strict=True))
+        return dict(zip(wanted, values, strict=True))
 
     prompt_tokens: dict[int, int] = {}
     known: dict[tuple[int, ...], float] = {}
     with torch.no_grad():
-        for batch, result in batcher.map(rows, compute):
+        for numbers, result in batcher.map(sequences, images, compute):
             if isinstance(result, SequenceError):
-                results[batch[0][0]] = result
+                results[indices[numbers[0]]] = result
             else:
                 known |= result
     for index in choices.keys() - results.keys():

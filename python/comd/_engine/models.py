@@ -43,6 +43,8 @@ class TrainingOptions(NamedTuple):
     target_modules: list[str] | None = None
     # If this is false, only the projector is trained, whatever its size.
     trains_lora: bool = True
+    # Beside LoRA, if it is small. vLLM does not load an adapter that has the projector in it.
+    trains_projector: bool = True
     gradient_checkpointing: bool = False
 
 
@@ -73,20 +75,27 @@ class Model:
             precision = "f32"
         self.device = device
         self.precision = precision
+        self.dtype = torch.bfloat16 if precision == "bf16" else torch.float32
         self.trained: list[TrainedParameter] = []
         self.uses_checkpointing = False
         with explaining_errors(), base_model_files(folder) as base:
             self.processor = load_processor(base)
-            self.network = load_network(base, device, precision)
+            self.network = load_network(base, device, self.dtype)
             self.peft_model = add_adapter(self.network, folder, training)
         self.network.eval()
+        for layer in self.network.modules():
+            # Otherwise each adapter would copy its input to f32, and keep that for its gradient.
+            if isinstance(layer, peft.tuners.tuners_utils.BaseTunerLayer):
+                layer.cast_input_dtype_enabled = False
         self.tokenizer = self.processor.tokenizer
         text_config = self.network.config.get_text_config()
         self.context_length: int = getattr(text_config, "max_position_embeddings", 1 << 20)
         if training:
             self.trained = select_trained(self.network, training)
-            if training.gradient_checkpointing:
-                self.enable_checkpointing()
+
+    def autocast(self) -> Any:
+        """The context of every forward pass. Adapters have f32 weights, but not f32 matmuls."""
+        return torch.autocast(self.device.type, torch.bfloat16, enabled=self.precision == "bf16")
 
     def enable_checkpointing(self) -> None:
         decoder = self.network.get_decoder()
@@ -107,6 +116,12 @@ class Model:
         if isinstance(config["target_modules"], list):
             config["target_modules"].sort()
         (folder / ADAPTER_CONFIG).write_text(json.dumps(config, indent=2, sort_keys=True))
+
+    def save_merged(self, folder: Path) -> None:
+        """Writes the weights and the config. This model cannot be used afterward."""
+        if self.peft_model is None:
+            raise UnsupportedModelError("it has no adapter to merge")
+        self.peft_model.merge_and_unload(safe_merge=True).save_pretrained(folder)
 
 
 def check_config(folder: Path) -> None:
@@ -155,6 +170,8 @@ def explaining_errors() -> Iterator[None]:
                 "the model's weights do not fit on the device. Use a smaller model, or stop other "
                 "programs that use the device"
             ) from error
+        if devices.is_machine_fault(error):
+            raise devices.machine_fault(error) from error
         raise UnsupportedModelError(
             f"transformers {transformers.__version__} cannot load it: {first_line(error)}"
         ) from error
@@ -209,13 +226,13 @@ def set_image_token_count(processor: Any, config: Any) -> None:
     processor.num_additional_image_tokens = int(has_class_token)
 
 
-def load_network(folder: Path, device: Any, precision: str) -> Any:
+def load_network(folder: Path, device: Any, dtype: Any) -> Any:
     config = load_config(folder)
     require_safetensors(folder)
     network, loading = transformers.AutoModelForImageTextToText.from_pretrained(
         folder,
         config=config,
-        dtype=torch.bfloat16 if precision == "bf16" else torch.float32,
+        dtype=dtype,
         device_map={"": device},
         output_loading_info=True,
         trust_remote_code=False,
@@ -257,7 +274,7 @@ def add_adapter(network: Any, folder: Path, training: TrainingOptions | None) ->
     if training is None:
         return None
     projector = projector_modules(network)
-    is_trained = not training.trains_lora or is_small(projector)
+    is_trained = not training.trains_lora or (training.trains_projector and is_small(projector))
     config = peft.LoraConfig(
         r=training.rank,
         lora_alpha=training.alpha,
@@ -326,11 +343,12 @@ def select_trained(network: Any, training: TrainingOptions) -> list[TrainedParam
             lora.append(TrainedParameter(plain_name, value, is_projector=False))
         elif PROJECTOR_NAME.search(name):
             projector.append(TrainedParameter(plain_name, value, is_projector=True))
+    size = sum(parameter.value.numel() for parameter in projector)
     if not training.trains_lora:
         if not projector:
             raise UnsupportedModelError("it has no trainable projector: remove the captions")
         lora = []
-    elif sum(parameter.value.numel() for parameter in projector) > PROJECTOR_PARAMETERS_MAX:
+    elif not training.trains_projector or size > PROJECTOR_PARAMETERS_MAX:
         projector = []
     network.requires_grad_(False)
     for parameter in projector + lora:

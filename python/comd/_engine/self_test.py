@@ -4,10 +4,12 @@ The engine has one code path for all families, and no GPU has tested it. So each
 model on its own device, with a few synthetic examples.
 """
 
+import base64
 import importlib.metadata
+import io
+import tempfile
 import time
 from collections.abc import Callable
-from collections.abc import Sequence as SequenceOf
 from pathlib import Path
 from typing import Any
 
@@ -15,10 +17,14 @@ import torch
 from PIL import Image
 
 from comd._engine import devices, inference, training
-from comd._engine.batches import Batcher, Sequence
+from comd._engine.batches import Batcher
+from comd._engine.cache import CacheOptions, DiskCache
 from comd._engine.errors import SequenceError, UnsupportedModelError
+from comd._engine.images import given
 from comd._engine.models import Model, TrainingOptions
+from comd._engine.openings import Sequence
 from comd._engine.prompts import Message, text_message
+from comd._engine.rows import Row
 from comd._engine.training import Example
 
 # The largest relative error that rounding explains.
@@ -32,10 +38,17 @@ def question(text: str, image: str) -> list[Message]:
     return [{"role": "user", "content": content}]
 
 
-IMAGES = {
-    "ring": Image.radial_gradient("L").resize((224, 168)).convert("RGB"),
-    "ramp": Image.linear_gradient("L").resize((112, 224)).convert("RGB"),
+def as_file(image: Any) -> str:
+    file = io.BytesIO()
+    image.save(file, "PNG")
+    return base64.b64encode(file.getvalue()).decode()
+
+
+FILES = {
+    "ring": as_file(Image.radial_gradient("L").resize((224, 168))),
+    "ramp": as_file(Image.linear_gradient("L").resize((112, 224))),
 }
+IMAGES = given(FILES)
 # They have two sizes of images, a shared image, no image, and answers that no model would guess.
 EXAMPLES = [
     Example(question("what is in the center?", "ring"), "seven owls"),
@@ -45,7 +58,9 @@ EXAMPLES = [
 ]
 
 
-def run(folder: Path, device: Any, precision: str, on_progress: Callable[[], None]) -> str:
+def run(
+    folder: Path, device: Any, precision: str, budget: float, on_progress: Callable[[], None]
+) -> str:
     """Returns a report of a few lines, which a user can paste into an issue.
 
     Raises:
@@ -53,7 +68,8 @@ def run(folder: Path, device: Any, precision: str, on_progress: Callable[[], Non
     """
     start = time.monotonic()
     model = Model(folder, device, precision, TrainingOptions(rank=16, alpha=32))
-    batcher = Batcher(model, on_progress)
+    cache = DiskCache(CacheOptions(tempfile.gettempdir()))
+    batcher = Batcher(model, budget, on_progress, cache)
     loading_seconds = time.monotonic() - start
     perturb_adapters(model)
     packages = ("torch", "transformers", "peft")
@@ -67,6 +83,7 @@ def run(folder: Path, device: Any, precision: str, on_progress: Callable[[], Non
         "loss mask": check_loss_mask,
         "gradients": check_gradients,
         "batching": check_batching,
+        "sharing": describe_sharing,
         "generation": check_generation,
         "training": check_training,
     }
@@ -118,22 +135,22 @@ def check_loss_mask(batcher: Batcher) -> str:
     wanted = model.tokenizer.decode(tokens).strip()
     require(text.strip() == wanted, f"{text!r} is trained instead of {wanted!r}")
 
-    inputs = batcher.process([prompt], IMAGES)
+    inputs = batcher.encoder.process(prompt, FILES)
     labels = torch.tensor(answer)
     shape = inputs["input_ids"].shape
     for name, value in inputs.items():
         if value.shape == shape:
             added = labels[None] if name == "input_ids" else value[:, -1:].expand(1, len(answer))
             inputs[name] = torch.cat([value, added], dim=1)
-    dtype = model.network.get_input_embeddings().weight.dtype
     on_device = {
-        name: value.to(model.device, dtype if value.is_floating_point() else None)
+        name: value.to(model.device, model.dtype if value.is_floating_point() else None)
         for name, value in inputs.items()
     }
     with torch.no_grad():
-        logits = model.network(**on_device, use_cache=False).logits[0, -len(answer) - 1 : -1]
+        with model.autocast():
+            logits = model.network(**on_device, use_cache=False).logits[0, -len(answer) - 1 : -1]
         expected = torch.nn.functional.cross_entropy(logits.float().cpu(), labels, reduction="sum")
-        loss = training.summed_loss(batcher, [example], IMAGES)[0].item()
+    loss = unless_skipped(training.validation_loss(batcher, [example], IMAGES)).nats
     error = abs(loss - expected.item()) / expected.item()
     require(error <= TOLERANCES[model.precision], f"the loss is {loss}, not {expected.item()}")
     return f"only {model.tokenizer.decode(answer)!r} is trained"
@@ -142,14 +159,13 @@ def check_loss_mask(batcher: Batcher) -> str:
 def check_gradients(batcher: Batcher) -> str:
     trained = batcher.model.trained
 
-    def compute(examples: SequenceOf[Example]) -> Any:
-        loss, _ = training.summed_loss(batcher, examples, IMAGES)
+    def differentiate(loss: Any) -> Any:
         return torch.autograd.grad(loss, [each.value for each in trained], allow_unused=True)
 
     # As in a run, gradient checkpointing is turned on if the model needs it.
-    [(_, gradients)] = batcher.map(EXAMPLES[:1], compute)
-    if isinstance(gradients, SequenceError):
-        raise gradients
+    [(loss, gradients)] = training.micro_batch_losses(batcher, EXAMPLES[:1], IMAGES, differentiate)
+    unless_skipped(loss)
+    require(gradients is not None, "no parameter gets a gradient")
     for parameter, gradient in zip(trained, gradients, strict=True):
         # A projector may have parts for other inputs, such as video.
         if gradient is None and parameter.is_projector:
@@ -160,12 +176,19 @@ def check_gradients(batcher: Batcher) -> str:
 
 
 def check_batching(batcher: Batcher) -> str:
+    """Two of the examples share a row if the model allows that, and alone each has its own."""
     together = gradient_of(batcher, EXAMPLES)[1]
     alone = sum(gradient_of(batcher, [example])[1] for example in EXAMPLES)
     error = ((together - alone).norm() / together.norm()).item()
     difference = f"the gradient of a batch differs from that of its samples by {error:.0e}"
     require(error <= TOLERANCES[batcher.model.precision], difference)
     return difference
+
+
+def describe_sharing(batcher: Batcher) -> str:
+    if all(batcher.shares_rows.values()):
+        return "the questions about an image share its tokens"
+    return "each question repeats its image's tokens, because the model would mix them in one row"
 
 
 def check_generation(batcher: Batcher) -> str:
@@ -178,13 +201,26 @@ def check_generation(batcher: Batcher) -> str:
         if isinstance(result, SequenceError):
             raise result
         sequence = Sequence(batcher.chat.prompt(request.messages), result.tokens[:-1])
-        with torch.no_grad():
-            expected = batcher.logits([sequence], IMAGES)[0].log_softmax(-1).cpu()
-        for position, token in enumerate(result.tokens):
-            error = max(error, abs(expected[position, token].item() - result.logprobs[position]))
+        for expected, found in zip(
+            logprobs_of(batcher, sequence, result.tokens), result.logprobs, strict=True
+        ):
+            error = max(error, abs(expected - found))
     difference = f"logprobs differ from those of training by {error:.0e}"
     require(error <= 3 * TOLERANCES[batcher.model.precision], difference)
     return difference
+
+
+def logprobs_of(batcher: Batcher, sequence: Sequence, tokens: list[int]) -> list[float]:
+    def compute(rows: list[Row]) -> Any:
+        return batcher.logprobs(rows, [(0, depth, token) for depth, token in enumerate(tokens)])
+
+    if not tokens:
+        return []
+    with torch.no_grad():
+        [(_, logprobs)] = batcher.map([sequence], IMAGES, compute)
+    if isinstance(logprobs, SequenceError):
+        raise logprobs
+    return list(logprobs.tolist())
 
 
 def check_training(batcher: Batcher) -> str:
@@ -204,6 +240,10 @@ def check_training(batcher: Batcher) -> str:
 def gradient_of(batcher: Batcher, examples: list[Example]) -> tuple[float, Any]:
     """The mean loss, and the gradient of its sum."""
     loss, gradient = training.loss_and_gradient(batcher, examples, IMAGES)
+    return unless_skipped(loss).nats / loss.tokens, gradient
+
+
+def unless_skipped(loss: training.Loss) -> training.Loss:
     if loss.skipped:
         raise SequenceError(f"an example is skipped, because {loss.skipped[0]}")
-    return loss.nats / loss.tokens, gradient
+    return loss

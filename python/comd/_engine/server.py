@@ -5,6 +5,10 @@ Standard input and output are one socket. The program sends a line `{"call": NAM
 show that it is making progress, and then with `{"result": ...}` or `{"error": {"kind": ...,
 "message": ...}}`. That last line also has `notices` for the user.
 
+During a call, the child may also write `{"wants": [NAME, ...]}`. The program answers each such line
+with one that has those images' files by name, without any that it cannot read. So an image whose
+features are cached is not read again.
+
 Weights and gradients pass through shared memory: N weights, then N gradients, all f32.
 """
 
@@ -22,6 +26,7 @@ import traceback
 import warnings
 import weakref
 from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
@@ -37,10 +42,11 @@ from comd._engine.errors import (
 )
 
 if TYPE_CHECKING:
-    from comd._engine.batches import Batcher, Images
+    from comd._engine.batches import Batcher
+    from comd._engine.images import Files, ImageSource
 
 # `TorchChild.protocolVersion` in the program.
-PROTOCOL_VERSION = 1
+PROTOCOL_VERSION = 2
 PROGRESS_SECONDS = 0.1
 BYTES_PER_VALUE = 4
 # The engine prefers Pillow, but some families have only torchvision.
@@ -73,15 +79,17 @@ class Server:
 
     batcher: Batcher
 
-    def __init__(self, on_progress: Callable[[], None]) -> None:
+    def __init__(self, on_progress: Callable[[], None], images: ImageSource) -> None:
         self.on_progress = on_progress
+        self.images = images
         self.device: Any = None
+        self.budget = 0.0
         self.memory: SharedMemory | None = None
         # (N) each, in the shared memory.
         self.shared_weights: Any = None
         self.shared_gradient: Any = None
 
-    def start(self, protocol_version: int, device: str, threads: int) -> Json:
+    def start(self, protocol_version: int, device: str, threads: int, host_bytes: int = 0) -> Json:
         if protocol_version != PROTOCOL_VERSION:
             raise SetupError(
                 f"the Python package comd of {sys.executable} is from another release than the "
@@ -92,6 +100,7 @@ class Server:
 
         torch.set_num_threads(threads)
         self.device, count = devices.open_device(device)
+        self.budget = devices.memory_budget(self.device, host_bytes)
         return {"versions": versions, "device_count": count}
 
     def check(self, folder: str) -> Json:
@@ -104,22 +113,29 @@ class Server:
         from comd._engine import self_test
 
         self.unload()
-        return {"report": self_test.run(Path(folder), self.device, precision, self.on_progress)}
+        report = self_test.run(Path(folder), self.device, precision, self.budget, self.on_progress)
+        return {"report": report}
 
-    def load(self, folder: str, precision: str, training: Json | None = None) -> Json:
+    def load(
+        self, folder: str, precision: str, training: Json | None = None, cache: Json | None = None
+    ) -> Json:
         """Loads a model. For training, it writes the trained parameters into new shared memory."""
         import torch
 
         from comd._engine.batches import Batcher
+        from comd._engine.cache import CacheOptions, DiskCache
         from comd._engine.models import Model, TrainingOptions
         from comd._engine.training import read_weights
 
         self.unload()
         options = None if training is None else TrainingOptions(**training)
         model = Model(Path(folder), self.device, precision, options)
-        self.batcher = Batcher(model, self.on_progress)
+        features = None if cache is None else DiskCache(CacheOptions(**cache))
+        self.batcher = Batcher(model, self.budget, self.on_progress, features)
         if options is None:
             return {"parameters": []}
+        if options.gradient_checkpointing:
+            model.enable_checkpointing()
         weights = read_weights(model)
         self.memory = SharedMemory(len(weights))
         shared = torch.frombuffer(self.memory.bytes, dtype=torch.float32)
@@ -140,18 +156,26 @@ class Server:
         devices.release_memory(self.device)
 
     def gradient(
-        self, examples: list[Json], images: Json, has_new_weights: bool, is_validation: bool
+        self,
+        examples: list[Json],
+        upcoming: list[list[Json]],
+        has_new_weights: bool,
+        is_validation: bool,
     ) -> Json:
-        """Computes the loss and, unless this is validation, writes the shared gradient."""
+        """Computes the loss and, unless this is validation, writes the shared gradient.
+
+        `upcoming` has the messages of some prompts that the next step will probably have.
+        """
         from comd._engine import training
 
         if has_new_weights:
+            self.batcher.encoder.start_step()
             training.write_weights(self.batcher.model, self.shared_weights)
         batch = [training.Example(**example) for example in examples]
         if is_validation:
-            loss = training.validation_loss(self.batcher, batch, decode(images))
+            loss = training.validation_loss(self.batcher, batch, self.images)
         else:
-            loss, gradient = training.loss_and_gradient(self.batcher, batch, decode(images))
+            loss, gradient = training.loss_and_gradient(self.batcher, batch, self.images, upcoming)
             if gradient is None:
                 self.shared_gradient.zero_()
             else:
@@ -167,23 +191,27 @@ class Server:
         self.batcher.model.save_adapter(Path(folder))
         return {}
 
+    def merge(self, folder: str, precision: str, out: str) -> Json:
+        """Writes a model with its adapter merged into its weights."""
+        from comd._engine.models import Model
+
+        self.unload()
+        Model(Path(folder), self.device, precision).save_merged(Path(out))
+        return {}
+
     def generate(self, requests: list[Json], images: Json, kept_tokens: list[str]) -> list[Json]:
         from comd._engine import inference
+        from comd._engine.images import given
 
         batch = [inference.GenerationRequest(**request) for request in requests]
-        return outcomes(inference.generate(self.batcher, batch, decode(images), kept_tokens))
+        return outcomes(inference.generate(self.batcher, batch, given(images), kept_tokens))
 
     def score(self, requests: list[Json], images: Json) -> list[Json]:
         from comd._engine import inference
+        from comd._engine.images import given
 
         batch = [inference.ScoringRequest(**request) for request in requests]
-        return outcomes(inference.score(self.batcher, batch, decode(images)))
-
-
-def decode(images: Json) -> Images:
-    from comd._engine.images import EncodedImages
-
-    return EncodedImages(images)
+        return outcomes(inference.score(self.batcher, batch, given(images)))
 
 
 def outcomes(results: list[Any]) -> list[Json]:
@@ -213,8 +241,11 @@ def describe(error: Exception) -> Json:
 class Connection:
     """Writes the child's lines, and collects the warnings of the engine and of its packages."""
 
-    def __init__(self, output: IO[str]) -> None:
+    def __init__(self, calls: IO[bytes], output: IO[str]) -> None:
+        self.calls = calls
         self.output = output
+        # Reads the files that were asked for, while the device works.
+        self.reader = ThreadPoolExecutor(1)
         self.last_line = time.monotonic()
         self.notices: list[str] = []
         handler = logging.Handler(logging.WARNING)
@@ -229,24 +260,35 @@ class Connection:
         if time.monotonic() - self.last_line >= PROGRESS_SECONDS:
             self.write({})
 
+    def request_images(self, names: list[str]) -> Future[Files]:
+        if not names:
+            nothing: Future[Files] = Future()
+            nothing.set_result({})
+            return nothing
+        self.write({"wants": names})
+        return self.reader.submit(lambda: json.loads(self.calls.readline()))
+
     def reply(self, reply: Json) -> None:
-        self.write(reply | {"notices": list(dict.fromkeys(self.notices))})
-        self.notices.clear()
+        # The next call must not be taken for files.
+        self.reader.submit(lambda: None).result()
+        # Other threads may be adding notices.
+        collected, self.notices = self.notices, []
+        self.write(reply | {"notices": list(dict.fromkeys(collected))})
 
     def write(self, line: Json) -> None:
         print(json.dumps(line), file=self.output, flush=True)
         self.last_line = time.monotonic()
 
 
-def main(server_type: Callable[[Callable[[], None]], Any] = Server) -> None:
+def main(server_type: Callable[[Callable[[], None], ImageSource], Any] = Server) -> None:
     """Serves calls until the program closes the socket."""
     faulthandler.enable()
     # No package may print among the replies, or read a call as the answer to a question.
     calls = os.fdopen(os.dup(0), "rb")
-    connection = Connection(os.fdopen(os.dup(1), "w"))
+    connection = Connection(calls, os.fdopen(os.dup(1), "w"))
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
-    server = server_type(connection.report_progress)
+    server = server_type(connection.report_progress, connection.request_images)
     for line in calls:
         request = json.loads(line)
         try:

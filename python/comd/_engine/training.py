@@ -1,14 +1,19 @@
 """The trained parameters and their gradient, each as one f32 vector of N values."""
 
+import contextlib
+from collections.abc import Callable, Iterator
 from collections.abc import Sequence as SequenceOf
 from typing import Any, NamedTuple
 
 import torch
 
-from comd._engine.batches import Batcher, Images, Sequence
+from comd._engine.batches import Batcher
 from comd._engine.errors import SequenceError
+from comd._engine.images import ImageSource
 from comd._engine.models import Model
+from comd._engine.openings import Sequence
 from comd._engine.prompts import Message
+from comd._engine.rows import Row
 
 
 class Example(NamedTuple):
@@ -47,55 +52,80 @@ def write_weights(model: Model, weights: Any) -> None:
             value.copy_(part.view_as(value))
 
 
-def validation_loss(batcher: Batcher, examples: list[Example], images: Images) -> Loss:
+def validation_loss(batcher: Batcher, examples: list[Example], images: ImageSource) -> Loss:
     with torch.no_grad():
         return loss_and_gradient(batcher, examples, images)[0]
 
 
 def loss_and_gradient(
-    batcher: Batcher, examples: list[Example], images: Images
+    batcher: Batcher,
+    examples: SequenceOf[Example],
+    images: ImageSource,
+    upcoming: SequenceOf[list[Message]] = (),
 ) -> tuple[Loss, Any]:
-    """Returns the loss, and its gradient on the device: (N), or None if it is zero."""
+    """Returns the loss, and its gradient on the device: (N), or None if it is zero.
+
+    Args:
+        upcoming: prompts of the next step, whose images are prepared meanwhile.
+    """
     parameters = [parameter.value for parameter in batcher.model.trained]
 
-    def compute(batch: SequenceOf[Example]) -> tuple[float, int, Any]:
-        loss, tokens = summed_loss(batcher, batch, images)
-        # If only the projector is trained, examples without an image have no gradient.
-        if not loss.requires_grad:
-            return loss.item(), tokens, None
+    def differentiate(loss: Any) -> Any:
         # Unlike `backward`, this accumulates nothing if memory runs out halfway.
-        parts = torch.autograd.grad(loss, parameters, materialize_grads=True)
-        return loss.item(), tokens, flatten(parts)
+        return flatten(torch.autograd.grad(loss, parameters, materialize_grads=True))
 
-    nats = 0.0
-    tokens = 0
-    skipped = []
+    total = Loss(0.0, 0, [])
     gradient = None
-    for _, result in batcher.map(examples, compute):
-        if isinstance(result, SequenceError):
-            skipped.append(str(result))
-            continue
-        nats += result[0]
-        tokens += result[1]
-        if result[2] is not None:
-            gradient = result[2] if gradient is None else gradient.add_(result[2])
-    return Loss(nats, tokens, skipped), gradient
+    for loss, part in micro_batch_losses(batcher, examples, images, differentiate, upcoming):
+        total = Loss(
+            total.nats + loss.nats, total.tokens + loss.tokens, total.skipped + loss.skipped
+        )
+        if part is not None:
+            gradient = part if gradient is None else gradient.add_(part)
+    return total, gradient
 
 
-def summed_loss(batcher: Batcher, examples: SequenceOf[Example], images: Images) -> tuple[Any, int]:
-    """The cross-entropy of the answers' tokens, and their number (Li et al. 2023, eq. 3)."""
+def micro_batch_losses(
+    batcher: Batcher,
+    examples: SequenceOf[Example],
+    images: ImageSource,
+    differentiate: Callable[[Any], Any],
+    upcoming: SequenceOf[list[Message]] = (),
+) -> Iterator[tuple[Loss, Any]]:
+    """Yields the cross-entropy of the answers' tokens (Li et al. 2023, eq. 3), and its gradient."""
     sequences = []
-    targets = []
+    answers = []
     for example in examples:
-        prompt = batcher.chat.prompt(example.messages)
-        answer = batcher.chat.answer(prompt, example.answer, example.is_truncated)
-        if not answer:
-            raise SequenceError("its answer is empty")
+        try:
+            prompt = batcher.chat.prompt(example.messages)
+            answer = batcher.chat.answer(prompt, example.answer, example.is_truncated)
+            if not answer:
+                raise SequenceError("its answer is empty")
+        except SequenceError as error:
+            yield Loss(0.0, 0, [str(error)]), None
+            continue
         sequences.append(Sequence(prompt, answer[:-1]))
-        targets += answer
-    logits, _ = batcher.logits(sequences, images)
-    labels = torch.tensor(targets).to(batcher.model.device)
-    return torch.nn.functional.cross_entropy(logits, labels, reduction="sum"), len(targets)
+        answers.append(answer)
+    expected = []
+    for messages in upcoming:
+        # Its own step will skip it.
+        with contextlib.suppress(SequenceError):
+            expected.append(batcher.chat.prompt(messages))
+
+    def compute(rows: list[Row]) -> tuple[Loss, Any]:
+        wanted = [
+            (number, depth, token)
+            for row in rows
+            for number in row.outputs
+            for depth, token in enumerate(answers[number])
+        ]
+        loss = -batcher.logprobs(rows, wanted).sum()
+        # If only the projector is trained, examples without an image have no gradient.
+        gradient = differentiate(loss) if loss.requires_grad else None
+        return Loss(loss.item(), len(wanted), []), gradient
+
+    for _, result in batcher.map(sequences, images, compute, upcoming=expected):
+        yield (Loss(0.0, 0, [str(result)]), None) if isinstance(result, SequenceError) else result
 
 
 def flatten(tensors: SequenceOf[Any]) -> Any:

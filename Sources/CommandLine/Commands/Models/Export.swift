@@ -21,6 +21,9 @@ struct Export: ParsableCommand {
       the student that the run started from as --model. A finished run needs no export, because \
       its student is saved in the run's folder.
 
+      The student of the PyTorch engine is an adapter. For such a run, once it has finished, --dir \
+      writes the merged model.
+
       With --peft, the student of a LoRA run is written as a PEFT adapter for --model. For a \
       finished run with a prompt, that requires the setting `finetune.save_bf16: false`.
 
@@ -129,13 +132,21 @@ struct Export: ParsableCommand {
     try exportCheckpoint(of: dir)
   }
 
+  private func merge(studentOf dir: String) throws {
+    let student = dir + "/student"
+    guard fileSize(student + "/adapter_config.json") != nil, iteration == nil, !peft else {
+      throw ComdError.failed(
+        "the PyTorch engine's checkpoints cannot be exported. At the run's end, \(student) is a "
+          + "PEFT adapter, which this command merges if it has neither --iteration nor --peft")
+    }
+    if precision == .f16 { throw ValidationError("The PyTorch engine saves in f32 or bf16.") }
+    try exportMerged(student: student, to: out, inBF16: precision == .bf16, terminal)
+    try facts.show(["folder": out], or: "\(out): \(student), merged with its base model")
+  }
+
   private func exportCheckpoint(of dir: String) throws {
     let view = try RunStore(reading: dir)
-    if try view.kernelSet().map(WorkerEngine.init) == .torch {
-      throw ComdError.failed(
-        "the PyTorch engine's checkpoints cannot be exported. At the run's end, \(dir)/student is "
-          + "a PEFT adapter")
-    }
+    if try view.kernelSet().map(WorkerEngine.init) == .torch { return try merge(studentOf: dir) }
     let trainings = try view.trainings()
     if trainings.isEmpty, try !view.students().isEmpty {
       throw ComdError.failed("a classifier has no checkpoints; to export it, end --out with .onnx")

@@ -7,14 +7,14 @@ import Foundation
 /// Calls block, and only one may be under way at a time.
 final class TorchChild: Sendable {
   /// `PROTOCOL_VERSION` of the child.
-  static let protocolVersion = 1
+  static let protocolVersion = 2
 
   private struct Request<Arguments: Encodable>: Encodable {
     var call: String
     var arguments: Arguments
   }
 
-  /// A line with neither a result nor an error shows progress.
+  /// A line with neither a result nor an error shows progress, or asks for images.
   private struct Line<Value: Decodable>: Decodable {
     struct Failure: Decodable {
       var kind: String
@@ -23,9 +23,12 @@ final class TorchChild: Sendable {
     var result: Value?
     var error: Failure?
     var notices: [String]?
+    var wants: [String]?
   }
 
   private static let lineBytesMax = 256 << 20
+  /// PyTorch's advice for an unsupported GPU is at the end of a long warning.
+  private static let noticeLengthMax = 4_000
   /// The supervisor kills a process that has ignored SIGTERM for ten seconds.
   private static let exitTimeout = Duration.seconds(15)
   private static let remedy =
@@ -72,11 +75,14 @@ final class TorchChild: Sendable {
     _ = command.wait(timeout: Self.exitTimeout)
   }
 
-  /// - Parameter timeout: how long the child may work without reporting progress.
+  /// - Parameters:
+  ///   - timeout: how long the child may work without reporting progress.
+  ///   - images: returns the files, by name, of those images that can be read.
   /// - Throws: `TorchError`. After one of the kind `child`, the process is unusable.
-  func call<Value: Decodable>(_ name: String, _ arguments: some Encodable, timeout: Duration) throws
-    -> Value
-  {
+  func call<Value: Decodable>(
+    _ name: String, _ arguments: some Encodable, timeout: Duration,
+    images: ([String]) -> [String: Data] = { _ in [:] }
+  ) throws -> Value {
     let encoder = JSONEncoder()
     encoder.keyEncodingStrategy = .convertToSnakeCase
     encoder.outputFormatting = .withoutEscapingSlashes
@@ -90,7 +96,10 @@ final class TorchChild: Sendable {
         let text = String(decoding: bytes.prefix(100), as: UTF8.self).debugDescription
         throw TorchError(.child, "\(python) has written \(text) instead of its reply to `\(name)`")
       }
-      for notice in line.notices ?? [] { onNotice(String(notice.prefix(500))) }
+      for notice in line.notices ?? [] { onNotice(String(notice.prefix(Self.noticeLengthMax))) }
+      if let names = line.wants {
+        try send(encoder.encode(images(names)) + [UInt8(ascii: "\n")], of: name, timeout: timeout)
+      }
       if let result = line.result { return result }
       guard let error = line.error else { continue }
       if let kind = TorchError.Kind(rawValue: error.kind) { throw TorchError(kind, error.message) }

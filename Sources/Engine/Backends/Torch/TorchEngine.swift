@@ -1,5 +1,6 @@
 public import ComdBasics
 import ComdPlatform
+import ComdTransformer
 import Foundation
 
 /// The PyTorch engine on one device: a Python child process, which holds one model at a time.
@@ -100,6 +101,17 @@ public final class TorchEngine: Sendable {
     }
   }
 
+  /// Writes the weights of a model, with its adapter merged into them, and its config.
+  public func merge(_ model: TorchModel, into folder: String) throws {
+    try withSession { session in
+      session.loaded = nil
+      let arguments = [
+        "folder": model.folder, "precision": model.precision.rawValue, "out": folder,
+      ]
+      let _: Nothing = try session.child.call("merge", arguments, timeout: loadingTimeout)
+    }
+  }
+
   /// Ends the child, and waits for that. Calls that are under way, and later ones, throw.
   public func close() {
     let child = lifetime.withLock { lifetime in
@@ -163,6 +175,7 @@ public final class TorchEngine: Sendable {
       var protocolVersion = TorchChild.protocolVersion
       var device: String
       var threads: Int
+      var hostBytes = availableMemoryBytes() ?? Int(ProcessInfo.processInfo.physicalMemory)
     }
     let child = try lifetime.withLock { lifetime in
       if lifetime.isClosed { throw CancellationError() }

@@ -2,11 +2,13 @@
 public struct TorchError: Error, CustomStringConvertible {
   /// The raw values are those of `python/comd/_engine/errors.py`.
   public enum Kind: String, Sendable {
-    /// A package or the device is missing on this machine.
+    /// This machine lacks a package or a working device, or cannot read or write a file.
     case setup
     /// The model would fail on every machine.
     case model
     case memory
+    /// The child has not got an image's file.
+    case image
     /// The child has crashed, hung or raised an unexpected exception. A new one may succeed.
     case child
   }

@@ -12,13 +12,27 @@ public struct TorchModel: Hashable, Sendable {
     var alpha: Double
     var targetModules: [String]?
     var trainsLora: Bool
+    var trainsProjector: Bool
     var gradientCheckpointing: Bool
+  }
+
+  /// Where training keeps the output of the frozen vision encoder: `CacheOptions` of the child.
+  public struct FeatureCache: Hashable, Encodable, Sendable {
+    var folder: String
+    var bytesMax: Int64?
+
+    /// - Parameter bytesMax: if nil, a quarter of the free disk space.
+    public init(folder: String, bytesMax: Int64?) {
+      self.folder = folder
+      self.bytesMax = bytesMax
+    }
   }
 
   /// Has a model of transformers and, if it is fine-tuned, a PEFT adapter.
   public let folder: String
   public let precision: Precision
   var training: Training?
+  var cache: FeatureCache?
   /// Tells two trainers of one model apart, because each changes the child's copy.
   var trainer: UUID?
 
@@ -68,6 +82,7 @@ struct LoadedModel: Sendable {
       var folder: String
       var precision: Precision
       var training: TorchModel.Training?
+      var cache: TorchModel.FeatureCache?
     }
     struct Reply: Decodable {
       struct Memory: Decodable {
@@ -77,9 +92,10 @@ struct LoadedModel: Sendable {
       var parameters: [Parameter]
       var memory: Memory?
     }
-    let reply: Reply = try child.call(
-      "load", Arguments(folder: model.folder, precision: model.precision, training: model.training),
-      timeout: timeout)
+    let arguments = Arguments(
+      folder: model.folder, precision: model.precision, training: model.training, cache: model.cache
+    )
+    let reply: Reply = try child.call("load", arguments, timeout: timeout)
     self.model = model
     parameters = reply.parameters
     let count = parameters.reduce(0) { $0 + $1.count }

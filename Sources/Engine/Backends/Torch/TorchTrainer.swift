@@ -30,7 +30,10 @@ public struct TorchTrainer: Sendable {
   /// Loads the model. If it has an adapter, that is trained further.
   ///
   /// - Throws: `TorchError`.
-  public init(folder: String, _ arguments: TrainingArguments, on engine: TorchEngine) throws {
+  public init(
+    folder: String, _ arguments: TrainingArguments, cache: TorchModel.FeatureCache? = nil,
+    on engine: TorchEngine
+  ) throws {
     guard let lora = arguments.adapters, !arguments.trained.includesVision else {
       throw TorchError(.model, "the PyTorch engine trains only LoRA adapters and the projector")
     }
@@ -40,8 +43,9 @@ public struct TorchTrainer: Sendable {
     model.training = TorchModel.Training(
       rank: lora.rank, alpha: lora.alpha,
       targetModules: adaptsAll ? nil : lora.orderedTargets.map(\.rawValue),
-      trainsLora: arguments.trained.includesLanguage,
+      trainsLora: arguments.trained.includesLanguage, trainsProjector: !arguments.freezesProjector,
       gradientCheckpointing: arguments.gradientCheckpointing)
+    model.cache = cache
     model.trainer = UUID()
     let loaded = try engine.with(model) { _, loaded in loaded }
     self.engine = engine
@@ -78,19 +82,20 @@ public struct TorchTrainer: Sendable {
   ///
   /// - Parameters:
   ///   - samples: in the chat template `transformers`.
+  ///   - upcoming: likely samples of the next step, whose images the child prepares meanwhile.
   ///   - version: has to change whenever `weights` has.
   ///   - image: reads an image's file; it is called from several threads.
   ///   - withGradient: gets (N) values, which it may change and must not keep. Nil for the loss
   ///     alone.
   /// - Throws: `TorchError`, `JobFailure.imageUnreadable`, or what `image` throws.
   public func loss(
-    of samples: [TrainingSample], version: Int,
+    of samples: [TrainingSample], upcoming: [TrainingSample] = [], version: Int,
     image: @escaping @Sendable (Digest) throws -> [UInt8],
     withGradient: ((FloatBuffer, LossSum) -> Void)?
   ) throws -> Outcome {
     struct Arguments: Encodable {
       var examples: [TorchExample]
-      var images: [String: Data]
+      var upcoming: [[TorchMessage]]
       var hasNewWeights: Bool
       var isValidation: Bool
     }
@@ -100,14 +105,26 @@ public struct TorchTrainer: Sendable {
       var skipped: [String]
     }
     let examples = samples.flatMap(\.sequences).flatMap(TorchExample.examples)
-    let images = try files(of: samples, image)
+    let prompts = upcoming.compactMap { $0.sequences.first.map(TorchExample.examples)?.first }
+    let own = digests(in: samples)
+    let known = own.union(digests(in: upcoming))
     return try engine.with(model) { child, loaded in
       let hasNewWeights = loaded.weightsVersion != version
       if hasNewWeights { try share(with: &loaded) }
       let arguments = Arguments(
-        examples: examples, images: images, hasNewWeights: hasNewWeights,
+        examples: examples, upcoming: prompts.map(\.messages), hasNewWeights: hasNewWeights,
         isValidation: withGradient == nil)
-      let reply: Reply = try child.call("gradient", arguments, timeout: engine.timeout)
+      let reply: Reply
+      do {
+        reply = try child.call("gradient", arguments, timeout: engine.timeout) { names in
+          let wanted = known.intersection(names.compactMap { Digest(hex: $0) })
+          return files(of: wanted, image).compactMapValues { try? $0.get() }
+        }
+      } catch let error as TorchError where error.kind == .image {
+        // It may have failed in an earlier call, as an upcoming image.
+        for file in files(of: own, image).values { _ = try file.get() }
+        throw error
+      }
       loaded.weightsVersion = version
       for reason in reply.skipped { engine.notify("an answer is skipped, because \(reason)") }
       let loss = LossSum(loss: Double(reply.nats) ?? .nan, tokens: reply.tokens)
@@ -132,10 +149,14 @@ public struct TorchTrainer: Sendable {
     loaded.weights.copy(from: weights)
   }
 
-  private func files(
-    of samples: [TrainingSample], _ read: @escaping @Sendable (Digest) throws -> [UInt8]
-  ) throws -> [String: Data] {
-    let digests = Array(Set(samples.flatMap { Prompt($0.allParts.map(\.part)).images }))
+  private func digests(in samples: [TrainingSample]) -> Set<Digest> {
+    Set(samples.flatMap { Prompt($0.allParts.map(\.part)).images })
+  }
+
+  private func files(of images: Set<Digest>, _ read: @escaping @Sendable (Digest) throws -> [UInt8])
+    -> [String: Result<Data, any Error>]
+  {
+    let digests = Array(images)
     let files = concurrentMap(digests, chunk: 1) { digest in
       Result {
         let bytes = try read(digest)
@@ -144,6 +165,6 @@ public struct TorchTrainer: Sendable {
         }
       }
     }
-    return try Dictionary(uniqueKeysWithValues: zip(digests.map(\.hex), files.map { try $0.get() }))
+    return Dictionary(uniqueKeysWithValues: zip(digests.map(\.hex), files))
   }
 }

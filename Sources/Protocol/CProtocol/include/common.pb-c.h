@@ -316,10 +316,14 @@ struct  Comd__TrainingRecipe
    */
   Comd__Precision inference_precision;
   protobuf_c_boolean saves_bf16;
+  /*
+   * with adapters, in the PyTorch engine
+   */
+  protobuf_c_boolean freezes_projector;
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, 0, 0, COMD__PRECISION__PRECISION_F32, 0, 0 }
 
 
 struct  Comd__TrainingPlan

@@ -42,6 +42,7 @@ extension Wire {
     arguments.inferencePrecision = try field(
       "inference_precision", \.inferencePrecision, enumeration(from: 0))
     arguments.savesBF16 = try field("saves_bf16", \.savesBF16, flag)
+    arguments.freezesProjector = try field("freezes_projector", \.freezesProjector, flag)
     return arguments
   }
 

@@ -395,6 +395,14 @@ extension DefaultValue<Int> {
 }
 
 extension DefaultValue<Bool> {
+  /// Pretraining puts the projector into the adapter anyway.
+  static let freezesProjector = derived(
+    "true with the PyTorch engine, unless the projector is pretrained or given a learning rate"
+  ) { context in
+    context.settings.device.usesTorch && !context.settings.hasPretraining
+      && !context.isGiven("finetune.projector_learning_rate")
+  }
+
   static let lora = chosen(
     """
     true for a student of at least \(RunSettings.loRAParametersMin / 1_000_000) million \
@@ -430,6 +438,7 @@ extension DefaultValue<Double> {
     "1e-4 for a task, at most 1e-4 with replay, and otherwise the learning rate"
   ) { context in
     let rate = 1e-4
+    if context.settings.finetune.freezesProjector { return nil }
     if context.isTask { return rate }
     let settings = context.settings
     return settings.method.replays && settings.finetune.learningRate > rate ? rate : nil

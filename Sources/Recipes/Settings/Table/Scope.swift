@@ -92,6 +92,7 @@ extension Scope {
     runs: "a run with \(key: "method.iterations") of 2 or more, or a request limit"
   ) { $0.method.iterations > 1 || $0.method.maxTeacherRequests != nil }
 
+  static let torchEngine = Scope(runs: "a run that uses the PyTorch engine") { $0.device.usesTorch }
   static let builtInTrainer = Scope(runs: "a run without \(key: "engine.train")") {
     $0.engine?.train == nil
   }

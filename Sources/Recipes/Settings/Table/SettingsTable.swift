@@ -343,6 +343,13 @@ public final class SettingsTable: Sendable {
   public let pretrain = TrainingKeys(.pretrain)
   public let lora = LoRAKeys()
   public let finetune = TrainingKeys(.finetune)
+  public let freezesProjector = Setting(
+    "finetune.freeze_projector", .boolean, in: .member(\.finetune.freezesProjector),
+    for: [.fineTuning, .lora], needs: [.builtInTrainer, .torchEngine], default: .freezesProjector,
+    help: """
+      Whether the PyTorch engine trains only LoRA. vLLM does not load an adapter that has the \
+      projector in it. A projector of more than 30 million parameters is always frozen.
+      """)
   public let projectorLearningRate = Setting(
     "finetune.projector_learning_rate", .number(above: 0, to: 1),
     in: .optional(\.finetune.projectorLearningRate), for: [.fineTuning, .lora],

@@ -66,6 +66,16 @@ struct TorchChildTests {
     #expect(processes.allSatisfy { kill($0, 0) != 0 })
   }
 
+  @Test("has a long warning passed on whole, because its remedy comes last")
+  func longWarning() throws {
+    let warning = String(repeating: "x", count: 900) + " Install another build."
+    let engine = try engine(
+      running: #"echo '{"notices": ["\#(warning)"]}'; \#(Self.reply); read -r _"#)
+    defer { engine.close() }
+    _ = try engine.environment()
+    #expect(notices.texts.withLock { $0 } == [warning])
+  }
+
   @Test("is not started again if its packages are missing")
   func missingPackage() throws {
     let engine = try engine(running: "echo 'No module named comd' >&2; exit 1")

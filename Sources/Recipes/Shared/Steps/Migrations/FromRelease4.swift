@@ -14,8 +14,9 @@ extension Migration {
           WITHOUT ROWID
         """)
       try db.keepAllDefaults(ofRunIn: folder)
+      try db.keepUnset("finetune.freeze_projector")
       if try db.fact("instruction_plan") ?? db.fact("bootstrap_images") != nil {
-        try db.keepTrainingSettingsUnset()
+        try db.keepUnset("finetune.projector_learning_rate", "finetune.max_batch_size")
         try db.replan {
           try db.removeEvaluations()
           try db.removeListReadings()
@@ -38,11 +39,10 @@ extension Database {
     try setValue("chosen_defaults", defaults)
   }
 
-  /// An open-ended run had no default for these settings, so its manifest does not list them.
-  fileprivate func keepTrainingSettingsUnset() throws {
+  /// For settings that had no default in the run, so that its manifest does not list them.
+  fileprivate func keepUnset(_ keys: String...) throws {
     var defaults: ChosenDefaults = try value("chosen_defaults") ?? ChosenDefaults()
-    defaults.keepUnset("finetune.projector_learning_rate")
-    defaults.keepUnset("finetune.max_batch_size")
+    for key in keys { defaults.keepUnset(key) }
     try setValue("chosen_defaults", defaults)
   }
 
