@@ -84,7 +84,7 @@ def trainer_alone(run, options):
     """The example for GPUs, without vLLM and FSDP."""
     settings = (TOP / "Examples/engines/vllm-trl.yaml").read_text()
     settings = re.sub(r"(?m)^  serve: .*\n", "", settings)
-    begin(run, options, re.sub(r"accelerate launch .*", "python", settings))
+    begin(run, options, re.sub(r"torchrun .*", "python", settings))
 
 
 def killed(run, options):

@@ -1,6 +1,6 @@
 # Both models on a node with several GPUs: vLLM for inference, and TRL with FSDP for full fine-tuning.
 # Requires `pip install vllm trl`. For LoRA, `comd run --device cuda` needs no commands.
-# vLLM and FSDP are untested: their flags follow their documentation. `make engines` tests train.py alone.
+# vLLM is untested, and FSDP has run only on CPUs.
 # comd run --config Examples/engines/vllm-trl.yaml --dir runs/gpu --workers 1
 run: gpu
 models:
@@ -12,6 +12,6 @@ finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: "vllm serve {model} --host 127.0.0.1 --port {port} --gpu-memory-utilization 0.9 --generation-config vllm"
   train: >-
-    accelerate launch --use_fsdp --fsdp_auto_wrap_policy TRANSFORMER_BASED_WRAP --fsdp_state_dict_type FULL_STATE_DICT
+    torchrun --standalone --nproc-per-node gpu
     Examples/engines/train.py --model {model} --data {data} --out {out} --checkpoints {checkpoints}
     --epochs {epochs} --batch {batch} --learning-rate {learning_rate} --seed {seed}
