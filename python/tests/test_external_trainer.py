@@ -39,9 +39,10 @@ class FSDPTests(unittest.TestCase):
         processor.save_pretrained(student)
         example = (launcher.TOP / "Examples/engines/vllm-trl.yaml").read_text()
         arguments = " ".join(example.partition("Examples/engines/train.py")[2].split())
+        wrapper = pathlib.Path(__file__).with_name("fsdp_on_cpus.py")
         command = (
             f"{sys.executable} -m torch.distributed.run --nproc-per-node 2 --master-addr 127.0.0.1 "
-            f"--master-port {launcher.free_ports(1)[0]} {pathlib.Path(__file__).parent}/fsdp_on_cpus.py "
+            f"--master-port {launcher.free_ports(1)[0]} {wrapper} "
             f"{self.records} {launcher.TOP}/Examples/engines/train.py --save-steps 10 {arguments}"
         )
         config = {
