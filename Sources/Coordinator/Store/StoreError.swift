@@ -38,7 +38,7 @@ extension StoreError: CustomStringConvertible {
       "\(folder) is in use by \(holder ?? "another process"); stop it or choose another folder"
     case .onOtherHost(let folder, let owner):
       "the run in \(folder) is in use by \(owner.inWords), and cannot be opened from another host. "
-        + "Give this command there, for example through `ssh \(owner.host)`, or when the run has ended"
+        + "Give this command there, such as through `ssh \(owner.host)`, or after the run"
     case .newerFormat(let path):
       "\(path) was written by a newer version of comd, and is left unchanged; use that version"
     case .unknownFormat(let path, let format):

@@ -7,7 +7,8 @@ import Testing
 @Suite("The settings of a run with the PyTorch engine")
 struct DeviceSettingsTests {
   private func resolve(
-    _ keys: String = "", student: String = "", gpus: Int? = 1, keeping kept: ChosenDefaults? = nil
+    _ keys: String = "", student: String = "", gpus: Int? = 1,
+    keeping kept: ChosenDefaults = ChosenDefaults()
   ) throws
     -> RunSettings
   {

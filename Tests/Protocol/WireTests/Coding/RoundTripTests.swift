@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 18_033_852_131_642_875_690)
+    #expect(hash == 7_664_659_316_036_949_103)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)
