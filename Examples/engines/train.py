@@ -2,7 +2,8 @@
 """Fine-tunes a model with TRL. Use it as `engine.train` in cluster.yaml.
 
 As in the paper, it trains the projector and all weights of the language model. Under `torchrun`, it
-shards them with FSDP. It resumes from its last complete checkpoint.
+shards them with FSDP. It resumes from its last complete checkpoint. Each process first loads the
+whole model, which takes 4 bytes of the host's memory for each parameter.
 
 Requires `pip install trl`. For LoRA, use `comd run --device`.
 """
@@ -82,7 +83,9 @@ def main():
     # In bf16, most of AdamW's updates would be rounded away. Autocast still computes in it.
     model = architecture.from_pretrained(chosen.model, dtype=torch.float32)
     if with_images:
-        model.get_encoder("image").requires_grad_(False)
+        # Qwen's projector, the merger, is a part of its vision encoder.
+        for name, parameter in model.get_encoder("image").named_parameters():
+            parameter.requires_grad_("merger" in name)
     trainer = SFTTrainer(
         model=model,
         processing_class=kind.from_pretrained(chosen.model),

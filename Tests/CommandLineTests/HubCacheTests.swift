@@ -82,6 +82,9 @@ struct HubCacheTests {
     let blobs = hub.home.path("hub/models--owner--tiny/blobs")
     try FileManager.default.createDirectory(atPath: blobs, withIntermediateDirectories: true)
     try weights.prefix(5_000).write(to: URL(filePath: blobs + "/" + name))
+    // A file that has just been claimed may have been written long ago.
+    try FileManager.default.setAttributes(
+      [.modificationDate: Date(timeIntervalSince1970: 0)], ofItemAtPath: blobs + "/" + name)
     #expect(FileManager.default.contents(atPath: try hub.fetch() + "/model.safetensors") == weights)
     #expect(hub.server.requests.contains { $0.contains("bytes=5000-") } == isAbandoned)
     let left = FileManager.default.contents(atPath: blobs + "/" + name)

@@ -4,6 +4,7 @@ import importlib.util
 import os
 import tempfile
 import unittest
+from unittest import mock
 
 from comd._engine import errors
 from engine_calls import (
@@ -76,6 +77,14 @@ class ImageTests(unittest.TestCase):
             _, first = gradient(self.server)
         self.assertIn("encoded in every epoch", logs.output[0])
         self.assertTrue(torch.equal(gradient(self.server)[1], first))
+
+    def test_the_cache_stops_when_others_have_used_half_of_the_free_disk(self):
+        with mock.patch("shutil.disk_usage") as usage, self.assertLogs(errors.notices):
+            usage.return_value.free = 10**9
+            load_for_training(self.server, "smolvlm", cache=self.cache)
+            usage.return_value.free = 10**9 // 3
+            gradient(self.server)
+        self.assertEqual(self.server.batcher.encoder.cache.size, 0)
 
     def test_the_images_of_the_next_step_are_requested_before_the_decoder_runs(self):
         load_for_training(self.server, "smolvlm")

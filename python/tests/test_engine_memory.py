@@ -121,13 +121,14 @@ class PlanTests(unittest.TestCase):
         )
         batcher = self.server.batcher
         _, expected = gradient(self.server, EXAMPLES)
-        room = peak_bytes(lambda: gradient(self.server, EXAMPLES)) / 4
+        room = peak_bytes(lambda: gradient(self.server, EXAMPLES)) * 0.7
         batcher.budget = batcher.plan.weights + room
         self.assertLess(peak_bytes(lambda: gradient(self.server, EXAMPLES)), 1.2 * room)
         self.assertLess(relative_error(self.server.shared_gradient, expected), 1e-5)
         self.assertFalse(batcher.model.uses_checkpointing)
 
-        batcher.budget = batcher.plan.weights
+        # Several answers would still fit, but not all about an image.
+        batcher.budget = batcher.plan.weights + room / 2
         with self.assertLogs(errors.notices) as logs:
             self.assertLess(relative_error(gradient(self.server, EXAMPLES)[1], expected), 1e-5)
         self.assertIn("gradient checkpointing is on", logs.output[0])

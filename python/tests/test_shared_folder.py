@@ -1,5 +1,6 @@
 """Runs in a folder on a shared file system, imitated by replacing two functions of libc."""
 
+import json
 import os
 import pathlib
 import shutil
@@ -80,17 +81,44 @@ class SharedFolderTests(unittest.TestCase):
     def test_commands_on_another_host_say_where_the_run_is(self):
         owner = self.start_owner("first", self.on("node7", NO_EFFECT))
         backup = self.run_.folder / "backup"
-        commands = [["status"], ["pause"], ["report"], ["backup", "--to", backup]]
-        for command in [*commands, ["export", "--answers", "--out", backup]]:
+        commands = [(["status"], 8), (["pause"], 1), (["backup", "--to", backup], 1)]
+        for command, code in [*commands, (["export", "--answers", "--out", backup], 1)]:
             with self.subTest(command[0]):
                 login = self.on("login", NO_EFFECT)
                 done = launcher.call(
                     "comd", *command, "--dir", self.run_.dir, env=login, check=False
                 )
                 self.assertIn(f"is in use by process {owner.pid} on node7", done.stderr)
-                self.assertNotIn("rerun", done.stderr)
+                self.assertEqual(done.returncode, code)
                 self.assertFalse(backup.exists())
         launcher.call("comd", "status", "--dir", self.run_.dir, env=self.on("node7", NO_EFFECT))
+
+    def test_another_host_shows_the_last_report(self):
+        first = self.start_owner("first", self.on("node7", NO_EFFECT))
+        self.run_.wait_for_log("first", "phase: ")
+        first.terminate()
+        first.wait(60)
+        self.start_owner("second", self.on("node7", NO_EFFECT))
+        done = launcher.call(
+            "comd", "report", self.run_.dir, "--json", env=self.on("login", NO_EFFECT)
+        )
+        self.assertIn("may be out of date", done.stderr)
+        self.assertIs(json.loads(done.stdout)["finished"], False)
+
+    def test_a_coordinator_that_wakes_after_its_successor_has_ended_ends_too(self):
+        first = self.suspend(self.start_owner("first", self.on("node1", NO_EFFECT)))
+        (self.run_.dir / "lock.owner").unlink()
+        first.send_signal(signal.SIGCONT)
+        self.assertEqual(first.wait(60), 1)
+        self.assertIn("another process has taken over", self.run_.log("first"))
+
+    def suspend(self, owner):
+        """As if for an hour."""
+        owner.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, owner.pid, os.WSTOPPED)
+        long_ago = time.time() - 3600
+        os.utime(self.run_.dir / "lock.owner", (long_ago, long_ago))
+        return owner
 
     def test_a_second_coordinator_is_refused_without_locks(self):
         for flock in (NO_EFFECT, NOT_IMPLEMENTED):
@@ -106,11 +134,7 @@ class SharedFolderTests(unittest.TestCase):
             self.run_.kill("first")
 
     def test_a_silent_coordinator_is_replaced_and_ends_when_it_wakes(self):
-        first = self.start_owner("first", self.on("node1", NO_EFFECT))
-        first.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, first.pid, os.WSTOPPED)
-        long_ago = time.time() - 3600
-        os.utime(self.run_.dir / "lock.owner", (long_ago, long_ago))
+        first = self.suspend(self.start_owner("first", self.on("node1", NO_EFFECT)))
         # On one real host, the stopped process may still hold SQLite's own locks.
         for file in self.run_.dir.glob("run.sqlite*"):
             shutil.copy(file, self.run_.folder / "copy").replace(file)

@@ -15,7 +15,7 @@ extension Run {
   /// The run with the input that its student needs. The teacher's answers go into the ledger, so
   /// the run does not ask for them again.
   func choosingInput() async throws -> Run {
-    let starting = StartingMark(on: folder)
+    let starting = try StartingMark(on: folder)
     defer { starting.remove() }
     guard try measuresInput, let choice = try InputChoice(settings, reporter),
       try choice.hasAlternatives

@@ -106,7 +106,7 @@ public struct Run: Sendable {
     let resolved = try options.resolve(
       in: folder, deviceCount: options.defaults.workers ?? deviceCount, reporter)
     try options.save(resolved, in: folder, reporter)
-    let starting = StartingMark(on: folder)
+    let starting = try StartingMark(on: folder)
     defer { starting.remove() }
     let userText = options.given.hasOverrides ? nil : options.given.fileText
     configFile = ConfigFile(

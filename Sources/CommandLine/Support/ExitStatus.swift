@@ -19,6 +19,8 @@ enum ExitStatus: Int32 {
   case runStopped = 5
   case runCrashed = 6
   case runStarting = 7
+  /// `comd status`: the run is on another host.
+  case runElsewhere = 8
   /// Stopped by the user; rerunning the command resumes.
   case stopped = 130
 }
@@ -38,7 +40,7 @@ func report(
   }
   switch error {
   case let error as CommandExit:
-    let isFailure = ![.runFinished, .runStopped, .runStarting].contains(error.status)
+    let isFailure = ![.runFinished, .runStopped, .runStarting, .runElsewhere].contains(error.status)
     log("comd: \(error.message)", isFailure ? .error : .info)
     return error.status
   case let error as SettingsError, ComdError.invalidSettings(let error):

@@ -1,3 +1,5 @@
+import ComdBlobStore
+import ComdStore
 package import Foundation
 
 /// The paths in a run's folder; docs/data.md explains them to users.
@@ -22,11 +24,14 @@ package struct RunFolder: Sendable {
 
 /// Shows other processes that a run is at work, although its coordinator does not listen yet.
 ///
-/// It is a lock on the run's folder itself, which no crash can leave behind.
-package struct StartingMark {
+/// It is a lock on the run's folder itself, which no crash can leave behind. Other hosts may not
+/// see that lock, so it also has the folder's lease.
+package final class StartingMark {
   private let descriptor: Int32
+  private var lease: FolderLease?
 
-  package init(on folder: String) {
+  package init(on folder: String) throws {
+    lease = try leasing(folder)
     descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     flock(descriptor, LOCK_EX | LOCK_NB)
   }
@@ -35,6 +40,7 @@ package struct StartingMark {
     // A child process that is being started may share the descriptor.
     flock(descriptor, LOCK_UN)
     close(descriptor)
+    lease = nil
   }
 
   static func isSet(on folder: String) -> Bool {

@@ -19,6 +19,7 @@ extension RunStore {
       throw .io(path: folder, reason: "there is no run in it")
     }
     try checkFolder(folder, format: format)
+    try requireNoOwnerOnOtherHost(folder)
     let lock = CopyLock(folder: folder, alone: false)
     defer { withExtendedLifetime(lock) {} }
     // The user has to remove an interrupted copy: it is indistinguishable from a folder of their

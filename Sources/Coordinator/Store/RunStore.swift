@@ -76,14 +76,14 @@ public final class RunStore: Sendable {
   /// creating or changing any file. Every command calls it before it touches a run's folder.
   ///
   /// - Returns: whether opening the run for writing will migrate it.
-  /// - Throws: `StoreError.notPlainFile`, `onOtherHost`, `newerFormat` or `unknownFormat`.
+  /// - Throws: `StoreError.notPlainFile`, `newerFormat` or `unknownFormat`.
   @discardableResult
   package static func checkFolder(_ folder: String, format: DatabaseFormat) throws(StoreError)
     -> Bool
   {
     try RunEntries.requirePlainFiles(in: folder)
-    try requireNoOwnerOnOtherHost(folder)
-    // Whatever else is wrong with the database is reported when it is opened.
+    // Another host's use, and whatever else is wrong, is reported when the database is opened.
+    if FolderLease.ownerOnOtherHost(of: folder) != nil { return false }
     let version = (try? Database.reading(folder + "/run.sqlite") { try $0.formatVersion() }) ?? 0
     if version == 0 { return false }
     return try !format.steps(from: version, of: folder).isEmpty

@@ -92,12 +92,19 @@ package func requireNoOwnerOnOtherHost(_ folder: String) throws(StoreError) {
 
 /// Locks a run's folder for this process.
 func holding(_ folder: String) throws(StoreError) -> FolderLock {
-  do {
-    return try FolderLock(folder: folder)
-  } catch {
+  do { return try FolderLock(folder: folder) } catch { throw StoreError(error, of: folder) }
+}
+
+/// Keeps a run's folder for this process, also while its store is closed.
+package func leasing(_ folder: String) throws(StoreError) -> FolderLease {
+  do { return try FolderLease(folder: folder) } catch { throw StoreError(error, of: folder) }
+}
+
+extension StoreError {
+  fileprivate init(_ error: FolderLockError, of folder: String) {
     switch error {
-    case .held(let holder): throw .locked(folder: folder, holder: holder)
-    case .io(let path, let reason): throw .io(path: path, reason: reason)
+    case .held(let holder): self = .locked(folder: folder, holder: holder)
+    case .io(let path, let reason): self = .io(path: path, reason: reason)
     }
   }
 }

@@ -1,22 +1,33 @@
+import ComdPlatform
 import Foundation
 
 /// Gives a folder one owner, even on a shared file system whose locks hold on one host or on none.
 ///
 /// The owner creates the file `lock.owner` exclusively, writes its name into it, and touches it
 /// every second. Others take it over once that process has ended, or has been silent for `term`.
+/// Within a process, the leases of a folder share that file.
 public final class FolderLease: Sendable {
   private static let fileName = "lock.owner"
   private static let renewal = 1.0
   private static let term = 30.0
-  /// Before a takeover, the file is watched for this long, in case the hosts' clocks disagree.
+  /// An old file is still watched for this long, in case the hosts' clocks disagree.
   private static let shortestWatch = 3 * renewal
   private static let attemptsMax = 3
 
+  /// This process's files, by their real paths.
+  private static let holdings = Mutex<[String: Holding]>([:])
+  /// Those that this process has watched in vain, so that it waits only once.
+  private static let silentRecords = Mutex<Set<Record>>([])
+
   private let path: String
-  private nonisolated(unsafe) let timer: any DispatchSourceTimer
+
+  private struct Holding: @unchecked Sendable {
+    let timer: any DispatchSourceTimer
+    var leases = 0
+  }
 
   /// What the file says. It has no owner until its creator has written to it.
-  private struct Record: Equatable {
+  private struct Record: Hashable {
     let owner: ProcessName?
     let renewed: Date
 
@@ -39,46 +50,75 @@ public final class FolderLease: Sendable {
   /// up to `term` if that process has just been killed.
   public static func ownerOnOtherHost(of folder: String) -> ProcessName? {
     guard recordedOwner(of: folder)?.isOnThisHost == false else { return nil }
-    return livingOwner(at: folder + "/" + fileName, watchingAtLeast: 0)
+    return livingOwner(at: folder + "/" + fileName)
   }
 
   static func recordedOwner(of folder: String) -> ProcessName? {
     Record(at: folder + "/" + fileName)?.owner
   }
 
-  private static func livingOwner(at path: String, watchingAtLeast shortest: Double) -> ProcessName?
-  {
-    guard let first = Record(at: path) else { return nil }
+  private static func livingOwner(at path: String) -> ProcessName? {
+    guard let first = Record(at: path), !silentRecords.withLock({ $0.contains(first) }) else {
+      return nil
+    }
     // A restarted container has the host name and the process id of the one before it.
     if let owner = first.owner, owner == .current || owner.isKnownToHaveEnded { return nil }
-    let remaining = min(term, term + first.renewed.timeIntervalSinceNow)
-    let watch = first.owner == nil ? shortest : max(shortest, remaining)
-    let deadline = ContinuousClock.now + .seconds(watch)
+    let remaining = first.owner == nil ? 0 : min(term, term + first.renewed.timeIntervalSinceNow)
+    let deadline = ContinuousClock.now + .seconds(max(shortestWatch, remaining))
     while ContinuousClock.now < deadline, let record = Record(at: path) {
       if record != first, let owner = record.owner { return owner }
       if record.owner?.isKnownToHaveEnded == true { break }
       usleep(50_000)
     }
+    silentRecords.withLock { _ = $0.insert(first) }
     return nil
   }
 
-  init(folder: String) throws(FolderLockError) {
-    let path = folder + "/" + Self.fileName
-    let descriptor = try Self.create(path)
+  public init(folder: String) throws(FolderLockError) {
+    let path = URL(filePath: folder).resolvingSymlinksInPath().path + "/" + Self.fileName
+    let failure = Self.holdings.withLock { holdings -> FolderLockError? in
+      do throws(FolderLockError) {
+        if holdings[path] == nil {
+          let descriptor = try Self.create(path)
+          holdings[path] = Holding(timer: Self.renew(path, descriptor, of: folder))
+        }
+      } catch {
+        return error
+      }
+      holdings[path]?.leases += 1
+      return nil
+    }
+    if let failure { throw failure }
     self.path = path
-    timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "lease"))
-    // The next owner's file is no sign of a takeover once this lease has been given up.
-    timer.setEventHandler { [weak self] in
+  }
+
+  /// Ends this process if it was suspended and has lost the lease: any further write could do harm.
+  private static func renew(_ path: String, _ descriptor: Int32, of folder: String)
+    -> any DispatchSourceTimer
+  {
+    let timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "lease"))
+    timer.setEventHandler {
+      var own = stat()
+      let hasExpired =
+        fstat(descriptor, &own) != 0 || Double(time(nil) - own.st_mtim.tv_sec) >= term - renewal
       futimens(descriptor, nil)
-      guard let owner = Record(at: path)?.owner, owner != .current, self != nil else { return }
-      // This process was suspended for longer than the term. Any further write could do harm.
-      let message = "comd: \(owner.inWords) has taken over \(folder), so this one ends\n"
+      let owner = Record(at: path)?.owner
+      // The other process may have ended by now.
+      let isLost = owner.map { $0 != .current } ?? (hasExpired && isMissing(path, in: folder))
+      guard isLost, !timer.isCancelled else { return }
+      let other = owner?.inWords ?? "another process"
+      let message = "comd: \(other) has taken over \(folder), so this one ends\n"
       FileHandle.standardError.write(Data(message.utf8))
       _exit(1)
     }
     timer.setCancelHandler { close(descriptor) }
-    timer.schedule(deadline: .now() + Self.renewal, repeating: Self.renewal)
+    timer.schedule(deadline: .now() + renewal, repeating: renewal)
     timer.activate()
+    return timer
+  }
+
+  private static func isMissing(_ path: String, in folder: String) -> Bool {
+    access(folder, F_OK) == 0 && access(path, F_OK) != 0 && errno == ENOENT
   }
 
   private static func create(_ path: String) throws(FolderLockError) -> Int32 {
@@ -96,7 +136,7 @@ public final class FolderLease: Sendable {
       }
       guard code == EEXIST else { throw .io(path: path, reason: String(cString: strerror(code))) }
       let before = Record(at: path)
-      if let owner = livingOwner(at: path, watchingAtLeast: shortestWatch) {
+      if let owner = livingOwner(at: path) {
         throw .held(by: owner.inWords)
       }
       // Of two that take it over at once, the first finds that out at its next renewal.
@@ -106,7 +146,11 @@ public final class FolderLease: Sendable {
   }
 
   deinit {
-    timer.cancel()
-    if Record(at: path)?.owner == .current { unlink(path) }
+    Self.holdings.withLock { [path] holdings in
+      holdings[path]?.leases -= 1
+      guard holdings[path]?.leases == 0 else { return }
+      holdings.removeValue(forKey: path)?.timer.cancel()
+      if Record(at: path)?.owner == .current { unlink(path) }
+    }
   }
 }

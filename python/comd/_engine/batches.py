@@ -1,6 +1,7 @@
 """Runs a model on sequences, in micro-batches that are planned to fit into the device's memory."""
 
 import contextlib
+import functools
 from collections.abc import Callable, Iterator
 from collections.abc import Sequence as SequenceOf
 from typing import Any, TypeVar
@@ -22,8 +23,10 @@ CPU_TOKENS_MAX = 4096
 GPU_TOKENS_MAX = 32768
 # The largest share of padding in a micro-batch. Generation gains more from further rows.
 PADDING_MAX = 0.25
-# The largest relative error of a branch's logits that rounding explains.
-BRANCH_TOLERANCES = {"f32": 1e-3, "bf16": 0.05}
+# The largest relative errors of logits that rounding explains: between two rows of one shape, and
+# between rows for which PyTorch may select different kernels.
+SAME_SHAPE_TOLERANCES = {"f32": 1e-4, "bf16": 0.01}
+OTHER_SHAPE_TOLERANCES = {"f32": 1e-3, "bf16": 0.3}
 SEPARATE_ROWS_NOTICE = (
     "this model cannot keep several questions apart in one row, so each repeats its image's "
     "tokens. Training and choices take more time and memory"
@@ -106,22 +109,29 @@ class Batcher:
         return self.plan.forward(shape)
 
     def planned(self, sequences: list[Encoded], new_tokens: int) -> list[list[Row]]:
+        def is_short(shape: Shape) -> bool:
+            return new_tokens > 0 or shape.tokens <= self.tokens_max
+
         def fits(shape: Shape) -> bool:
-            is_short = new_tokens > 0 or shape.tokens <= self.tokens_max
-            return is_short and self.planned_bytes(shape, new_tokens) <= self.budget
+            return is_short(shape) and self.planned_bytes(shape, new_tokens) <= self.budget
 
         if new_tokens:
             return micro_batches(list(map(Row, sequences)), fits, padding_max=1)
-        alone = (Shape(1, len(each.tokens), each.outputs) for each in sequences)
-        if self.can_checkpoint and any(self.planned_bytes(each, 0) > self.budget for each in alone):
-            self.model.enable_checkpointing()
-            notices.warning("gradient checkpointing is on, because a sample needs it to fit")
+        rows = self.packed(sequences, is_short)
+        if any(self.planned_bytes(shape_of([row]), 0) > self.budget for row in rows):
+            # A second forward pass costs less than a second row with the same image.
+            if self.can_checkpoint:
+                self.model.enable_checkpointing()
+                notices.warning("gradient checkpointing is on, because a sample needs it to fit")
+            rows = self.packed(sequences, fits)
+        return micro_batches(rows, fits, PADDING_MAX)
+
+    def packed(self, sequences: list[Encoded], fits: Callable[[Shape], bool]) -> list[Row]:
         rows: list[Row] = []
         for row in shared_rows(sequences, fits):
-            rows += (
-                [row] if not row.has_branches or self.can_share(row) else map(Row, row.sequences)
-            )
-        return micro_batches(rows, fits, PADDING_MAX)
+            is_kept = not row.has_branches or self.can_share(row)
+            rows += [row] if is_kept else map(Row, row.sequences)
+        return rows
 
     @property
     def can_checkpoint(self) -> bool:
@@ -148,32 +158,39 @@ class Batcher:
         has_images = row.opening.images is not None
         if has_images not in self.shares_rows:
             with torch.no_grad():
-                error = self.branch_error(row.sequences[0])
-            self.shares_rows[has_images] = error <= BRANCH_TOLERANCES[self.model.precision]
+                self.shares_rows[has_images] = self.separates_branches(row.sequences[0])
             if not self.shares_rows[has_images]:
                 notices.warning(SEPARATE_ROWS_NOTICE)
         return self.shares_rows[has_images]
 
-    def branch_error(self, sequence: Encoded) -> float:
-        """How much the logits of a branch differ from those that it has in a row of its own."""
+    def separates_branches(self, sequence: Encoded) -> bool:
+        """Whether a branch has the same logits after two other branches, and alone."""
 
-        def continued(number: int, text: str) -> Encoded:
-            tokens = self.chat.tokenizer.encode(text, add_special_tokens=False)
+        def continued(number: int, tokens: list[int]) -> Encoded:
             per_token = {
                 name: values + (tokens if name == "input_ids" else values[-1:] * len(tokens))
                 for name, values in sequence.per_token.items()
             }
             return Encoded(number, sequence.opening, per_token, len(tokens))
 
-        row = Row(continued(0, "one two three four five six seven eight nine ten " * 2))
-        branch = continued(1, "a red")
-        row.add(branch)
-        found = self.logits([row], row.outputs[branch.number])
-        alone = Row(branch)
-        expected = self.logits([alone], alone.outputs[branch.number])
-        spread = expected - expected.mean(-1, keepdim=True)
-        difference = found - found.mean(-1, keepdim=True) - spread
-        return float((difference.norm() / spread.norm()).item())
+        def logits_after(other: list[int]) -> Any:
+            row = Row(continued(0, other))
+            row.add(branch)
+            logits = self.logits([row], row.outputs[branch.number])
+            return logits - logits.mean(-1, keepdim=True)
+
+        def error(found: Any) -> float:
+            return float(((found - expected).norm() / expected.norm()).item())
+
+        tokens = functools.partial(self.chat.tokenizer.encode, add_special_tokens=False)
+        branch = continued(1, tokens("a red circle"))
+        first, *others = tokens("is it blue or is it green or is it a small yellow square")
+        expected = logits_after([first, *others])
+        precision = self.model.precision
+        return (
+            error(logits_after([first, *reversed(others)])) <= SAME_SHAPE_TOLERANCES[precision]
+            and error(logits_after([])) <= OTHER_SHAPE_TOLERANCES[precision]
+        )
 
     def logprobs(self, rows: list[Row], wanted: SequenceOf[tuple[int, int, int]]) -> Any:
         """Runs the forward pass, and returns (wanted) logprobs on the device.

@@ -12,7 +12,7 @@ from comd._engine.errors import notices
 
 class CacheOptions(NamedTuple):
     folder: str
-    # None for a quarter of the free disk space.
+    # None for a quarter of the free disk space, as long as half of it stays free.
     bytes_max: int | None = None
 
 
@@ -27,13 +27,19 @@ class DiskCache:
         self.places: dict[str, tuple[int, int]] = {}
         self.size = 0
         self.bytes_max = 0
+        # Several workers may each have a cache on this disk.
+        self.free_bytes_min = 0
+        self.folder = options.folder
         try:
             os.makedirs(options.folder, exist_ok=True)
             self.descriptor, path = tempfile.mkstemp(dir=options.folder)
             weakref.finalize(self, os.close, self.descriptor)
             os.unlink(path)
-            share = shutil.disk_usage(options.folder).free // 4
-            self.bytes_max = share if options.bytes_max is None else options.bytes_max
+            if options.bytes_max is None:
+                free = shutil.disk_usage(options.folder).free
+                self.bytes_max, self.free_bytes_min = free // 4, free // 2
+            else:
+                self.bytes_max = options.bytes_max
         except OSError as error:
             self.give_up(str(error))
 
@@ -52,6 +58,8 @@ class DiskCache:
             self.give_up(f"it has reached its limit of {self.bytes_max / 1e9:.1f} GB")
             return
         try:
+            if shutil.disk_usage(self.folder).free < self.free_bytes_min:
+                raise OSError("half of the disk's free space has been used")
             if os.pwrite(self.descriptor, data, self.size) < len(data):
                 raise OSError("the disk is full")
         except OSError as error:

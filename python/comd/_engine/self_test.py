@@ -186,6 +186,8 @@ def check_batching(batcher: Batcher) -> str:
 
 
 def describe_sharing(batcher: Batcher) -> str:
+    if not batcher.shares_rows:
+        return "no two examples have fit into one row"
     if all(batcher.shares_rows.values()):
         return "the questions about an image share its tokens"
     return "each question repeats its image's tokens, because the model would mix them in one row"

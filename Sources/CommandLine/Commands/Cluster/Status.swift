@@ -1,12 +1,14 @@
 import ArgumentParser
 import ComdCoordinatorRuntime
+import ComdStore
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Show a run's progress: phase, throughput, ETA and workers.",
     discussion: """
       Exit codes, if no coordinator is running: 4 the run finished; 5 it was stopped; 6 it \
-      aborted, or its coordinator exited unexpectedly; 7 it is still starting.
+      aborted, or its coordinator exited unexpectedly; 7 it is still starting. Code 8 means that \
+      it is running on another host.
 
       Example:
         comd status --dir runs/first --watch
@@ -20,6 +22,9 @@ struct Status: AsyncParsableCommand {
   func run() async throws {
     do {
       try await show()
+    } catch let error as StoreError {
+      guard case .onOtherHost = error else { throw error }
+      throw CommandExit(status: .runElsewhere, message: error.description)
     } catch let error as AdminError {
       guard case .notRunning(_, let state) = error else { throw error }
       let status: ExitStatus =

@@ -35,8 +35,10 @@ struct PartialDownload {
     return names.sorted().filter { name in
       guard name.hasPrefix(prefix + ".") else { return name == prefix }
       let owner = ProcessName(String(name.dropFirst(prefix.count + 1).prefix { $0 != "+" }))
-      let written = try? files.attributesOfItem(atPath: "\(folder)/\(name)")[.modificationDate]
-      let silence = (written as? Date).map { -$0.timeIntervalSinceNow } ?? 0
+      // Unlike the time of the last write, that of the last change includes a claim.
+      var status = stat()
+      guard unsafe lstat("\(folder)/\(name)", &status) == 0 else { return false }
+      let silence = Date().timeIntervalSince1970 - Double(status.st_ctim.tv_sec)
       return owner?.isKnownToHaveEnded == true || silence > silenceMax
     }.map { "\(folder)/\($0)" }
   }
