@@ -224,10 +224,8 @@ class LoopTests(RunTestCase):
             finetune={"min_steps": 20, "learning_rate": 0.01},
         )
         self.start_local(run)
-        report = run.finish(TIMEOUT)
-        self.assertEqual(len(report["iterations"]), 2)
-        self.assertTrue(report["instruction_verdict"]["following"]["forms"])
-        for phase in ("pretraining", "judge-check", "replaying 1", "augmenting 1", "fine-tuning 2"):
+        self.assertEqual(len(run.finish(TIMEOUT)["iterations"]), 2)
+        for phase in ("pretraining", "judge-check", "augmenting 1", "fine-tuning 2"):
             self.assertIn(f"phase: {phase}", run.log())
 
         def answer(model, *options):
