@@ -133,6 +133,26 @@ class SharedFolderTests(unittest.TestCase):
             self.assertIsNone(owner.poll())
             self.run_.kill("first")
 
+    def test_without_locks_only_a_stopped_run_is_backed_up(self):
+        here = self.on("node1", NOT_IMPLEMENTED)
+        owner = self.start_owner("first", here)
+        backup = self.run_.folder / "backup"
+        command = ["comd", "backup", "--dir", self.run_.dir, "--to", backup]
+        refused = launcher.call(*command, env=here, check=False)
+        self.assertIn("Stop the run, back it up", refused.stderr)
+        self.assertFalse(backup.exists())
+        owner.terminate()
+        owner.wait(60)
+        launcher.call(*command, env=here)
+        self.assertTrue((backup / "run.sqlite").exists())
+        self.assertFalse((backup / "lock.owner").exists())
+
+    def test_a_successor_says_why_it_waits(self):
+        owner = self.start_owner("first", self.on("node1", NO_EFFECT))
+        self.run_.kill("first")
+        self.start_coordinator("second", self.on("node2", NO_EFFECT))
+        self.run_.wait_for_log("second", f"whether process {owner.pid} on node1 has ended")
+
     def test_a_silent_coordinator_is_replaced_and_ends_when_it_wakes(self):
         first = self.suspend(self.start_owner("first", self.on("node1", NO_EFFECT)))
         # On one real host, the stopped process may still hold SQLite's own locks.

@@ -44,11 +44,7 @@ extension RunStore {
     let previous = try fact(key).flatMap { Digest(hex: $0) }
     let digest = try blobs.put(bytes)
     try setFact(key, digest.hex)
-    guard let previous, previous != digest, let lock = CopyLock(folder: folder, alone: true) else {
-      return
-    }
-    defer { withExtendedLifetime(lock) {} }
-    try blobs.remove(previous)
+    if let previous, previous != digest { try removeUnlessCopying([previous]) }
   }
 }
 

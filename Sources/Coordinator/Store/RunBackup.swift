@@ -5,7 +5,8 @@ extension RunStore {
   /// Copies a run to a new folder, even while a coordinator is working on it.
   ///
   /// The copy is consistent, and the run can be resumed from it. The database is copied first: all
-  /// blobs it refers to were complete by then, and `CopyLock` prevents their removal.
+  /// blobs it refers to were complete by then, and `CopyLock` prevents their removal. On a file
+  /// system without locks, only a run that is not in use can be copied.
   ///
   /// - Parameters:
   ///   - target: must not exist; appears once the copy is complete and durable.
@@ -21,7 +22,8 @@ extension RunStore {
     try checkFolder(folder, format: format)
     try requireNoOwnerOnOtherHost(folder)
     let lock = CopyLock(folder: folder, alone: false)
-    defer { withExtendedLifetime(lock) {} }
+    let lease = lock?.isEffective == false ? try leaseForBackup(of: folder) : nil
+    defer { withExtendedLifetime((lock, lease)) {} }
     // The user has to remove an interrupted copy: it is indistinguishable from a folder of their
     // own.
     let partial = target + ".incomplete"
@@ -47,6 +49,18 @@ extension RunStore {
       sync()
       try files.moveItem(atPath: partial, toPath: target)
     }
+  }
+}
+
+private func leaseForBackup(of folder: String) throws(StoreError) -> FolderLease {
+  do {
+    return try leasing(folder)
+  } catch {
+    guard case .locked = error else { throw error }
+    throw .io(
+      path: folder,
+      reason: "its file system has no locks, so the live run could delete a checkpoint before it "
+        + "has been copied. Stop the run, back it up, and resume it")
   }
 }
 

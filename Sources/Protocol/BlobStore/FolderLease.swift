@@ -30,6 +30,8 @@ public final class FolderLease: Sendable {
   private struct Record: Hashable {
     let owner: ProcessName?
     let renewed: Date
+    /// Whether it has text that comd would not write. A crash can leave zero bytes.
+    let isForeign: Bool
 
     /// Opening a file makes NFS ask its server again.
     init?(at path: String) {
@@ -41,6 +43,7 @@ public final class FolderLease: Sendable {
       let count = read(descriptor, &bytes, bytes.count)
       guard count >= 0, fstat(descriptor, &status) == 0 else { return nil }
       owner = ProcessName(String(decoding: bytes.prefix(count), as: UTF8.self))
+      isForeign = owner == nil && bytes.contains { $0 != 0 }
       let time = status.st_mtim
       renewed = Date(timeIntervalSince1970: Double(time.tv_sec) + Double(time.tv_nsec) / 1e9)
     }
@@ -64,10 +67,15 @@ public final class FolderLease: Sendable {
     // A restarted container has the host name and the process id of the one before it.
     if let owner = first.owner, owner == .current || owner.isKnownToHaveEnded { return nil }
     let remaining = first.owner == nil ? 0 : min(term, term + first.renewed.timeIntervalSinceNow)
-    let deadline = ContinuousClock.now + .seconds(max(shortestWatch, remaining))
-    while ContinuousClock.now < deadline, let record = Record(at: path) {
+    let start = ContinuousClock.now
+    var hasExplained = false
+    while .now < start + .seconds(max(shortestWatch, remaining)), let record = Record(at: path) {
       if record != first, let owner = record.owner { return owner }
       if record.owner?.isKnownToHaveEnded == true { break }
+      if !hasExplained, let owner = record.owner, .now > start + .seconds(shortestWatch) {
+        hasExplained = true
+        tell("waiting up to \(Int(term)) seconds to see whether \(owner.inWords) has ended")
+      }
       usleep(50_000)
     }
     silentRecords.withLock { _ = $0.insert(first) }
@@ -107,14 +115,17 @@ public final class FolderLease: Sendable {
       let isLost = owner.map { $0 != .current } ?? (hasExpired && isMissing(path, in: folder))
       guard isLost, !timer.isCancelled else { return }
       let other = owner?.inWords ?? "another process"
-      let message = "comd: \(other) has taken over \(folder), so this one ends\n"
-      FileHandle.standardError.write(Data(message.utf8))
+      tell("\(other) has taken over \(folder), so this one ends")
       _exit(1)
     }
     timer.setCancelHandler { close(descriptor) }
     timer.schedule(deadline: .now() + renewal, repeating: renewal)
     timer.activate()
     return timer
+  }
+
+  private static func tell(_ message: String) {
+    try? FileHandle.standardError.write(contentsOf: Data("comd: \(message)\n".utf8))
   }
 
   private static func isMissing(_ path: String, in folder: String) -> Bool {
@@ -136,6 +147,7 @@ public final class FolderLease: Sendable {
       }
       guard code == EEXIST else { throw .io(path: path, reason: String(cString: strerror(code))) }
       let before = Record(at: path)
+      if before?.isForeign == true { throw .foreignFile(path) }
       if let owner = livingOwner(at: path) {
         throw .held(by: owner.inWords)
       }

@@ -6,6 +6,10 @@ public enum FolderLockError: Error, Hashable, Sendable {
   /// Another process holds the lock: `ProcessName.inWords`, or nil when unknown.
   case held(by: String?)
   case io(path: String, reason: String)
+
+  static func foreignFile(_ path: String) -> Self {
+    .io(path: path, reason: "already exists and would be overwritten: move it away")
+  }
 }
 
 /// Locks a folder for this process. The kernel releases the lock when the process ends, even by a
@@ -30,7 +34,7 @@ public final class FolderLock: Sendable {
     // A killed process leaves its id behind; any other content means that this is a user's file.
     let before = FileManager.default.contents(atPath: path) ?? Data()
     guard before.allSatisfy({ $0 == UInt8(ascii: "\n") || (0x30...0x39).contains($0) }) else {
-      throw .io(path: path, reason: "already exists and would be overwritten: move it away")
+      throw .foreignFile(path)
     }
     let acquired = try FolderLease(folder: folder)
     lease.withLock { $0 = acquired }

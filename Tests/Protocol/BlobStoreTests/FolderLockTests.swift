@@ -44,6 +44,16 @@ struct FolderLockTests {
     withExtendedLifetime(temporary) {}
   }
 
+  @Test("leaves a user's file with the name of one of its own", arguments: ["lock", "lock.owner"])
+  func foreignFile(name: String) throws {
+    let temporary = try TemporaryFolder()
+    let file = URL(filePath: temporary.path(name))
+    try Data("notes".utf8).write(to: file)
+    #expect { try FolderLock(folder: temporary.path) } throws: { "\($0)".contains("move it away") }
+    #expect(try Data(contentsOf: file) == Data("notes".utf8))
+    withExtendedLifetime(temporary) {}
+  }
+
   @Test("fails with the path if the folder does not exist")
   func noFolder() {
     #expect(

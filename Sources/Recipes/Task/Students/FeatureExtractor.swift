@@ -97,9 +97,8 @@ struct FeatureExtractor {
   static func removeWeights(from store: RunStore) throws {
     let students = try store.students().map(\.model)
     let needed = Set(try students.flatMap { try store.manifest(of: $0).files.map(\.sha256) })
-    for weights: Digest in try store.value(weightsFact) ?? [] where !needed.contains(weights) {
-      try store.blobs.remove(weights)
-    }
+    let weights: [Digest] = try store.value(weightsFact) ?? []
+    try store.removeUnlessCopying(Set(weights).subtracting(needed))
   }
 
   /// Has the workers compute the features that the ledger lacks.
