@@ -1,6 +1,6 @@
-"""The processes that torch_engine.py times: children of a worker, and a plain PEFT loop.
+"""The processes that torch_engine.py times: children of a worker.
 
-usage: torch_children.py sleeping|paced|recording|plain FOLDER
+usage: torch_children.py sleeping|paced FOLDER
 
 Each appends a line to FOLDER/NAME-PID.jsonl for each training step.
 """
@@ -62,23 +62,6 @@ class Sleeping:
         return [{"value": scores(len(request["choices"]))} for request in requests]
 
 
-class Recording(server.Server):
-    """The real child, which also records its batches. It skips the self-test, to save time."""
-
-    def self_test(self, **_):
-        return {"report": "skipped"}
-
-    def load(self, folder, **arguments):
-        self.folder = folder
-        return super().load(folder, **arguments)
-
-    def gradient(self, examples, **arguments):
-        parts = [part for each in examples for turn in each["messages"] for part in turn["content"]]
-        names = sorted({part["image"] for part in parts if part["type"] == "image"})
-        record(model=self.folder, examples=examples, images=self.images(names).result())
-        return super().gradient(examples, **arguments)
-
-
 class Paced(server.Server):
     """The real child, on a device that takes `PACED_SECONDS` from a step's first forward pass."""
 
@@ -95,53 +78,5 @@ class Paced(server.Server):
         return reply
 
 
-def train_plainly(batches):
-    """Trains the same parameters as comd does, as the documentation of PEFT would."""
-    import peft
-    import torch
-    import transformers
-
-    from comd._engine.images import decode
-
-    folder = batches[0]["model"]
-    processor = transformers.AutoProcessor.from_pretrained(folder)
-    model = transformers.AutoModelForImageTextToText.from_pretrained(
-        folder, dtype=torch.float32, use_kernels=False
-    )
-    config = peft.LoraConfig(r=16, lora_alpha=32, target_modules=r".*text_model.*_proj")
-    model = peft.get_peft_model(model, config).train()
-    trained = [parameter for parameter in model.parameters() if parameter.requires_grad]
-    optimizer = torch.optim.AdamW(trained, lr=5e-4, fused=True)
-
-    def render(messages, **options):
-        return processor.apply_chat_template(messages, tokenize=False, **options)
-
-    for batch in batches:
-        record(trained=sum(parameter.numel() for parameter in trained))
-        files = {name: decode(name, batch["images"]) for name in batch["images"]}
-        texts, images, answer_lengths = [], [], []
-        for example in batch["examples"]:
-            question = example["messages"]
-            answer = {"role": "assistant", "content": [{"type": "text", "text": example["answer"]}]}
-            texts.append(render([*question, answer]))
-            completion = texts[-1].removeprefix(render(question, add_generation_prompt=True))
-            answer_lengths.append(len(processor.tokenizer.tokenize(completion)))
-            parts = [part for message in question for part in message["content"]]
-            images.append([files[part["image"]] for part in parts if part["type"] == "image"])
-        inputs = processor(text=texts, images=images, padding=True, return_tensors="pt")
-        mask = inputs["attention_mask"]
-        tokens_left = mask.flip(1).cumsum(1).flip(1)
-        is_answer = mask.bool() & (tokens_left <= torch.tensor(answer_lengths)[:, None])
-        labels = inputs["input_ids"].masked_fill(~is_answer, -100)
-        model(**inputs, labels=labels, use_cache=False).loss.backward()
-        torch.nn.utils.clip_grad_norm_(trained, 1.0)
-        optimizer.step()
-        optimizer.zero_grad()
-
-
 if __name__ == "__main__":
-    if sys.argv[1] == "plain":
-        (recorded,) = pathlib.Path(sys.argv[2]).glob("recording-*.jsonl")
-        train_plainly([json.loads(line) for line in recorded.read_text().splitlines()])
-    else:
-        server.main({"sleeping": Sleeping, "paced": Paced, "recording": Recording}[sys.argv[1]])
+    server.main({"sleeping": Sleeping, "paced": Paced}[sys.argv[1]])

@@ -3,7 +3,6 @@
 
     torch_engine.py overhead DATA/steel_defects   what comd adds to a step, on one and four workers
     torch_engine.py idle DATA/steel_defects       how long a fast device waits, with 12 megapixels
-    torch_engine.py speed DATA/steel_defects      beside a plain PEFT loop, on the same batches
     torch_engine.py accuracy DATA/steel_defects   beside the native engine, on the test images
 
 The task needs choices, and its labels are the teacher's answers. The student is SmolVLM-256M with
@@ -158,18 +157,6 @@ def idle(new_run, task, url):
             }
 
 
-def speed(new_run, task, url):
-    for _ in range(3):
-        with new_run() as run:
-            write_config(run, task, url, "torch-cpu", 1, virtual_ranks=1)
-            engine = time_steps(run, "recording", 1, os.cpu_count(), steps=6)
-            threads = os.environ | {"OMP_NUM_THREADS": str(os.cpu_count())}
-            launcher.call(sys.executable, torch_children.__file__, "plain", run.folder, env=threads)
-            plain = step_seconds(next(run.folder.glob("plain-*.jsonl")))
-        ratio = round(sum(plain) / sum(engine), 3)
-        yield {"engine_seconds": spread(engine), "plain_seconds": spread(plain), "ratio": ratio}
-
-
 def with_interval(values):
     """The mean in percent, and the ends of its 95 % interval from resampling."""
     generator = random.Random(0)
@@ -228,7 +215,7 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("measurement", choices=["overhead", "idle", "speed", "accuracy"])
+    parser.add_argument("measurement", choices=["overhead", "idle", "accuracy"])
     parser.add_argument("task", type=pathlib.Path)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--work", type=pathlib.Path, help="a folder in which to keep the runs")
@@ -240,7 +227,6 @@ def main():
     measurements = {
         "overhead": overhead,
         "idle": idle,
-        "speed": speed,
         "accuracy": functools.partial(
             accuracy, arms=arms, seeds=arguments.seeds, image_sets=arguments.images
         ),
