@@ -8,10 +8,8 @@ folder=$(realpath -m "$2")
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-cp -r python/{comd,pyproject.toml,hatch_build.py,README.md} "$work"
-cat python/program.toml >>"$work/pyproject.toml"
-install -D --strip "$build" "$work/comd/bin/comd"
-scripts/licenses.sh "$build" "$work/licenses"
+scripts/wheel-project.sh "$build" "$work"
+echo 'sbom-files = ["comd.cdx.json"]' >>"$work/pyproject.toml"
 scripts/wheel-libraries.sh .build/wheel-libraries
 libraries=$(realpath .build/wheel-libraries)
 LD_LIBRARY_PATH=$libraries/lib scripts/wheel_contents.py "$build" "$libraries" "$work"
