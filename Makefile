@@ -17,13 +17,15 @@ stage = TIMEFORMAT='== $(1): %0R s, with %0U s of user and %0S s of system time'
 # .build/venv-NAME has the Python packages of scripts/requirements/NAME.txt.
 VENV := .build/venv
 RUFF := $(VENV)-lint/bin/ruff
-# Without the packages of that environment, the tests that need them are skipped.
-TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || echo python3)
+# Without the packages of that environment, the tests that need them are skipped. With them, the
+# tests share all cores, because most keep only one busy.
+PYTEST := $(VENV)-test/bin/python -m pytest -p no:cacheprovider -rfEs --durations=10
+TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(PYTEST) -n $$(nproc) --dist worksteal || echo python3 -m unittest discover -v -s)
 # A package of its own. With the same flags and build folder, it reuses the compiled library.
 # It must not reuse the build plan that `make build` has left there, which lacks the example.
 BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build --disable-build-manifest-caching
 TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
-	scripts/in-memory.sh $(TEST_PYTHON) -m unittest discover -v -s python/tests
+	scripts/in-memory.sh $(TEST_PYTHON) python/tests
 
 # What the runs of tests record about themselves stays out of the home folder.
 export XDG_STATE_HOME := $(CURDIR)/.build/state
@@ -31,7 +33,7 @@ export XDG_STATE_HOME := $(CURDIR)/.build/state
 # THOROUGH=1 gives simulations and repeated trials all of their seeds.
 export COMD_THOROUGH = $(THOROUGH)
 
-.PHONY: help packages shipped build dev test test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
+.PHONY: help packages shipped build dev test compile-tests test-python demo docs check lint format sanitize fuzz simulate damage recovery hostile chaos \
 	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install test-fresh-clone \
 	site references llama-cpp ollama transformers kubernetes tensorboard arm64 pure-wheel
 
@@ -54,14 +56,13 @@ dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks 
 # Limit parallelism: otherwise all tests start at once, and time out while waiting for a CPU.
 # Simulations use all threads for minutes, so they run after the tests that have timeouts.
 test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
-test: export COMPILE_FUZZ_TARGETS = 1
+test compile-tests: export COMPILE_FUZZ_TARGETS = 1
 # Otherwise each of the tests' many comd processes is loaded twice, in order to set this.
 test: export SWIFT_BACKTRACE = registers=none
 # Each child of the PyTorch engine imports transformers, which takes three times as long without bytecode.
 test test-package: export PYTHONDONTWRITEBYTECODE =
-test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
+test: $(if $(ONLY),,test-python) compile-tests ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	@command -v curl >/dev/null || scripts/packages.sh curl
-	@$(call stage,compiling the tests) swift build $(RELEASE) --build-tests
 	@$(call stage,Swift tests) scripts/in-memory.sh swift test $(TESTS) --skip-build $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 ifndef ONLY
 	@$(call stage,simulations) swift test $(TESTS) --skip-build --filter '^SimulationTests'
@@ -69,6 +70,9 @@ ifndef ONLY
 	@$(call stage,compiling the example) $(BUILD_EXAMPLE)
 	@$(call stage,Python module and documents) $(TEST_PACKAGE)
 endif
+
+compile-tests: packages
+	@$(call stage,compiling the tests) swift build $(RELEASE) --build-tests
 
 test-tools: $(VENV)-test/ready ## install PyTorch, datasets, ONNX Runtime, TensorBoard and ffmpeg for `make test`
 	@scripts/packages.sh ffmpeg
@@ -164,8 +168,8 @@ llama-cpp ollama transformers:
 kubernetes: ## submit deploy/kubernetes to a real API server, at the restricted Pod Security level
 	@scripts/kubernetes.py
 
-tensorboard: build ## read a run's event files with TensorBoard
-	$(TEST_PACKAGE) -p test_tensorboard.py
+tensorboard: build $(VENV)-test/ready ## read a run's event files with TensorBoard
+	$(TEST_PACKAGE)/test_tensorboard.py
 
 arm64: build test-tools ## cross-compile comd, and compare it under QEMU with this machine's (needs root)
 	@scripts/arm64.sh $(COMD)
