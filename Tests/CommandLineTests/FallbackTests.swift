@@ -119,6 +119,24 @@ struct FallbackTests {
     #expect(log.components(separatedBy: "the teacher is unreachable").count == 2)
   }
 
+  @Test("asks again in a rerun about the images that the teacher was away for, and only those")
+  func returned() async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { _, _ in .json(completion("blue")) }
+    defer { server.close() }
+    try await predict("a.jsonl", "--fallback", server.url, "--teacher-model", "m")
+    var lines = try trial.lines("a.jsonl")
+    for (index, mark) in ["unavailable", "over-budget", "failed"].enumerated() {
+      lines[index].merge(["source": "student", "fallback": mark]) { $1 }
+    }
+    let text = try lines.map { try JSONSerialization.data(withJSONObject: $0) + [0x0A] }
+    try trial.folder.write("a.jsonl", Data(text.joined()))
+    let again = try await predict("a.jsonl", "--fallback", server.url, "--teacher-model", "m")
+    #expect(again.log.contains("asking again about 2 images"))
+    #expect(again.lines.count == 40)
+    #expect(again.lines.compactMap { $0["fallback"] as? String } == ["failed"])
+  }
+
   @Test("starts while the teacher's server is loading, and then asks for the model that it lists")
   func loading() async throws {
     try writeCard(disagreed: 1)

@@ -95,7 +95,7 @@ class InferenceOptions(EndpointSettings, total=False):
     max_teacher_requests: int | None
     threads: int | None
     pin: bool | None
-    precision: Literal["auto", "f32", "bf16", "int8", "w8a8"] | None
+    precision: Literal["auto", "f32", "bf16", "int8", "w8a8", "w16a16"] | None
     device: str | None
 
 
@@ -164,7 +164,7 @@ class EvaluateOptions(TypedDict, total=False):
     budget: float | None
     threads: int | None
     pin: bool | None
-    precision: Literal["auto", "f32", "bf16", "int8", "w8a8"] | None
+    precision: Literal["auto", "f32", "bf16", "int8", "w8a8", "w16a16"] | None
     device: str | None
 
 

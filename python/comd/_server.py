@@ -6,8 +6,10 @@ import collections
 import contextlib
 import json
 import os
+import pickle
 import subprocess
 import threading
+import urllib.parse
 import uuid
 import weakref
 from collections.abc import Iterable, Iterator
@@ -43,8 +45,18 @@ def server_backend(path: str, options: LoadOptions) -> ServerBackend:
         prompt=server.task["prompt"],
         choices=None if choices is None else tuple(choices),
         load_id=uuid.uuid4(),
+        secret_option=secret_option(options),
     )
     return ServerBackend(source, server)
+
+
+def secret_option(options: LoadOptions) -> str | None:
+    """The option that has an API key itself, or a URL with a login or a query."""
+    key = options.get("teacher_api_key")
+    if key and not key.startswith(("env:", "file:")):
+        return "teacher_api_key"
+    url = urllib.parse.urlsplit(os.fspath(options.get("fallback") or ""))
+    return "fallback" if url.netloc and (url.username or url.query) else None
 
 
 class Source(NamedTuple):
@@ -57,6 +69,7 @@ class Source(NamedTuple):
     choices: tuple[str, ...] | None
     # This tells two calls of `load` apart, because the model's files may change between them.
     load_id: uuid.UUID
+    secret_option: str | None = None
 
 
 class ServerBackend:
@@ -100,6 +113,11 @@ class ServerBackend:
             self.server.close()
 
     def __reduce__(self) -> tuple[object, ...]:
+        if self.source.secret_option:
+            raise pickle.PicklingError(
+                f"the pickle would contain the secret in `{self.source.secret_option}`: put it "
+                "into an environment variable, and pass `env:NAME` to `comd.load`"
+            )
         return unpickled_backend, (ServerBackend, self.source)
 
 

@@ -68,6 +68,21 @@ class CommandTests(TaskTestCase):
         with self.assertRaisesRegex(comd.ComdError, r"0\.001.*now.*0\.002"):
             comd.run(**TASK | {"learning_rate": 2e-3})
 
+    def test_a_saved_config_without_its_secret_is_refused(self):
+        Path("saved.yaml").write_text(
+            "# Omitted, because it may contain API keys: filters.command\nmethod: { seed: 1 }\n"
+        )
+        with self.assertRaisesRegex(comd.ComdError, "Give the whole value again") as caught:
+            comd.run(**TASK | {"config": "saved.yaml"})
+        self.assertEqual(caught.exception.returncode, 2)
+        comd.run(**TASK | {"config": "saved.yaml", "set": {"filters.command": None}})
+
+    def test_truncated_answers_are_exported_apart(self):
+        comd.run(**TASK | {"choices": None, "max_new_tokens": 1})
+        launcher.call("comd", "export", "--dir", "runs/first", "--answers", "--out", "out")
+        self.assertEqual(Path("out/train.jsonl").read_text(), "")
+        self.assertIn('"completion"', Path("out/truncated.jsonl").read_text())
+
     def test_images_behind_a_link_make_a_folder_of_images(self):
         os.mkdir("linked")
         Path("linked/labels.parquet").touch()

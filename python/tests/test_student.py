@@ -78,6 +78,16 @@ class StudentTests(unittest.TestCase):
                 processes = pool.map(server_process, [self.student] * 2, chunksize=1)
                 self.assertEqual(processes[0], processes[1])
 
+    def test_a_student_with_a_secret_is_not_pickled(self):
+        url = "http://127.0.0.1:1/v1"
+        common = {"teacher_model": "m", "agreement": 0.5, "threads": 1}
+        for options in [{"fallback": url, "teacher_api_key": "sk-1"}, {"fallback": url + "?key=1"}]:
+            with (
+                comd.load(self.model, **common, **options) as student,
+                self.assertRaisesRegex(pickle.PicklingError, "env:NAME"),
+            ):
+                pickle.dumps(student)
+
     @needs("PIL")
     def test_a_pil_image_gets_the_answer_of_its_file(self):
         from PIL import Image

@@ -19,6 +19,7 @@ package struct AnswerExport {
     package var images: Int
     /// The answers among them that the run's filters may not have passed.
     package var unfiltered: Int
+    /// The answers that are in a file of their own, because they reached the token limit.
     package var truncated: Int
     /// The answers among them that are the untrained student's own.
     package var replayed: Int
@@ -27,6 +28,7 @@ package struct AnswerExport {
   }
 
   private static let answersName = "train.jsonl"
+  private static let truncatedName = "truncated.jsonl"
   private static let infoName = "dataset_info.json"
   private static let imagesName = "images"
   /// The hexadecimal digits of its digest after which an image is named, as in `comd predict`.
@@ -42,7 +44,8 @@ package struct AnswerExport {
     self.run = run
     self.folder = folder
     self.reporter = reporter
-    try requireNew("--out", folder: folder, [Self.answersName, Self.infoName].contains)
+    let names = [Self.answersName, Self.truncatedName, Self.infoName]
+    try requireNew("--out", folder: folder, names.contains)
     // An export that was interrupted has left its images, and perhaps a hidden temporary file.
     try requireNew("--out", folder: folder + "/" + Self.imagesName) { name in
       let stem = name.prefix { $0 != "." }
@@ -60,25 +63,31 @@ package struct AnswerExport {
     func hasImages(_ answer: AnsweredInstruction) -> Bool {
       answer.instruction.images.allSatisfy { paths[$0] != nil }
     }
-    let kept = all.filter(hasImages)
+    // Other trainers end each answer with a stop token, which would teach a model to break off.
+    let truncated = all.filter { hasImages($0) && $0.isTruncated }
+    let kept = all.filter { hasImages($0) && !$0.isTruncated }
 
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    var lines = Data()
-    for answer in kept {
-      let record = ChatRecord(answer, isMultimodal: !paths.isEmpty) { paths[$0] ?? "" }
-      lines += try encoder.encode(record) + [UInt8(ascii: "\n")]
+    func save(_ answers: [AnsweredInstruction], to file: String) throws {
+      var lines = Data()
+      for answer in answers {
+        let record = ChatRecord(answer, isMultimodal: !paths.isEmpty) { paths[$0] ?? "" }
+        lines += try encoder.encode(record) + [UInt8(ascii: "\n")]
+      }
+      try write(lines, toFile: file)
     }
     let file = folder + "/" + Self.answersName
-    try write(lines, toFile: file)
+    try save(kept, to: file)
+    if !truncated.isEmpty { try save(truncated, to: folder + "/" + Self.truncatedName) }
     try write(
       ChatRecord.datasetInfo(name: "comd", file: Self.answersName, isMultimodal: !paths.isEmpty),
       toFile: folder + "/" + Self.infoName)
 
     let summary = Summary(
       file: file, answers: kept.count, images: paths.count,
-      unfiltered: unfiltered.count(where: hasImages), truncated: kept.count(where: \.isTruncated),
-      replayed: kept.count(where: \.isReplayed), skipped: all.count - kept.count)
+      unfiltered: unfiltered.count { hasImages($0) && !$0.isTruncated }, truncated: truncated.count,
+      replayed: kept.count(where: \.isReplayed), skipped: all.count - kept.count - truncated.count)
     warn(of: summary, placeholders: kept.count(where: ChatRecord.hasPlaceholder))
     return summary
   }
@@ -151,9 +160,8 @@ package struct AnswerExport {
     }
     if summary.truncated > 0 {
       reporter.warning(
-        "\(summary.truncated) of the answers were cut off at the token limit, and have "
-          + "`\"truncated\": true`. Remove them, or another trainer teaches its model to stop there"
-      )
+        "\(summary.truncated) answers were cut off at the token limit, so they are in "
+          + "\(Self.truncatedName), and not in \(Self.answersName)")
     }
     if placeholders > 0 {
       reporter.warning(

@@ -7,7 +7,8 @@ import Foundation
 /// Compares the lines that a file of predictions already has with the folder as it is now.
 ///
 /// An answer belongs to the content of an image, and not to its name. The line of a moved or
-/// renamed file gets the new name, and that of a replaced file is removed.
+/// renamed file gets the new name, and that of a replaced file is removed. So is a line that only
+/// stands in for a teacher that could not be asked.
 struct EarlierPredictions {
   /// What becomes of the line of an image that is no longer in the folder.
   enum DeletedImages: Sendable {
@@ -60,6 +61,7 @@ struct EarlierPredictions {
     let progress = reporter.progress("checking earlier answers", unit: "images", total: nil)
     var verified = untouched
     var count = 0
+    var provisional = 0
     try file.forEachPrediction { number, name, members in
       try Task.checkCancellation()
       count += 1
@@ -73,7 +75,11 @@ struct EarlierPredictions {
       // The lines about the inputs of an earlier call stay, for as long as they are true.
       let isWanted = isListed || status != nil && !images.contains(name)
       let isCurrent = isWanted && present == digest
-      if isCurrent {
+      if isCurrent, isListed, members.isProvisional {
+        edits[number] = .remove
+        try unanswered.insert(name)
+        provisional += 1
+      } else if isCurrent {
         if isListed { answered += 1 }
       } else {
         let isReplaced = isListed || present != nil && present != digest
@@ -83,6 +89,9 @@ struct EarlierPredictions {
       }
       let isAccountedFor = isCurrent ? status?.isSettled(at: now) == true : status == nil
       if isAccountedFor, verified.count == count - 1 { verified.add(name, digest, status) }
+    }
+    if provisional > 0 {
+      reporter.info("asking again about \(provisional) images that the fallback has missed")
     }
     return verified
   }
@@ -195,6 +204,12 @@ private struct FileStatus {
 }
 
 extension JSONValue {
+  /// Whether a line has the student's answer only because the fallback could not be asked.
+  fileprivate var isProvisional: Bool {
+    guard case .string(let mark) = self["fallback"] else { return false }
+    return [.unavailable, .overBudget].contains(Prediction.FallbackFailure(rawValue: mark))
+  }
+
   /// The `digest` of a line of predictions.
   fileprivate var digest: String? {
     if case .string(let digest) = self["digest"] { digest } else { nil }

@@ -171,7 +171,7 @@ struct FolderPrediction: Sendable {
     if tally.marked > 0 {
       reporter.warning(
         "\(tally.marked) answers are the student's although it was unsure; they have `fallback` in "
-          + "\(out). To ask the teacher again, delete their lines and rerun the command")
+          + "\(out). A rerun asks again about those for which the teacher was unavailable")
     }
     let teacher = hasFallback ? ", \(tally.fromTeacher) of them the teacher's" : ""
     let answers = tally.images - tally.skipped.images

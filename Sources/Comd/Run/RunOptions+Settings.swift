@@ -29,6 +29,7 @@ extension RunOptions {
   ) throws -> ResolvedSettings {
     let kept = try folder.flatMap(Self.keptDefaults)
     try requireSafeTeacher()
+    try requireOmittedValues()
     var environment = blindEnvironment(in: folder)
     environment.deviceCount = deviceCount
     environment.servedModel = { try Teacher.onlyModel(of: $0) }
@@ -60,12 +61,6 @@ extension RunOptions {
     // The run that saved a file has warned of its keys.
     let ineffective = resolved.ineffective.filter { !$0.isFromFile || !hasSavedConfig }
     for warning in ineffective.warnings { reporter.warning(warning) }
-    if !given.omittedKeys.isEmpty {
-      reporter.warning(
-        "\(given.file ?? "") was saved without what may be a secret in "
-          + "\(given.omittedKeys.joined(separator: ", ")). Give the whole value again, with its "
-          + "flag or --set: otherwise the settings differ, and stored answers may not match")
-    }
     if kept == nil {
       reportChoices(resolved, reporter)
     } else if let endpoint = resolved.settings.endpoints[.teacher],
@@ -74,6 +69,15 @@ extension RunOptions {
       try Teacher.requireStillServed(endpoint)
     }
     return resolved
+  }
+
+  /// Without them, the teacher would be asked differently, and paid again for stored answers.
+  private func requireOmittedValues() throws {
+    if given.omittedKeys.isEmpty { return }
+    throw ComdError.invalidInput(
+      "\(given.file ?? "") was saved without what may be a secret in "
+        + "\(given.omittedKeys.joined(separator: ", ")). Give the whole value again, with its "
+        + "flag or --set. If the file is complete, delete its line that begins with `# Omitted`")
   }
 
   /// An environment that reads no model and asks no server.

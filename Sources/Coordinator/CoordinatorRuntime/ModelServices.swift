@@ -31,7 +31,7 @@ package struct ModelServices: Sendable {
   /// Reads an image of the run.
   let image: @Sendable (Digest) throws -> [UInt8]
 
-  /// - Throws: `ServiceError` if an API key cannot be read.
+  /// - Throws: `ServiceError` if an API key cannot be read, or two URLs have one model name.
   init(
     _ settings: ServiceSettings, budget: Budget, humanTeacher: (any Backend)? = nil, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
@@ -45,14 +45,14 @@ package struct ModelServices: Sendable {
         continue
       }
       if let shared = services.first(where: { $0.model == endpoint.digest }) {
-        if settings.endpoints[shared.role]?.url != endpoint.url {
-          log.warning(
-            """
-            the \(role.rawValue)'s requests go to the \(shared.role.rawValue)'s URL, because both \
-            name the same model; if the models differ, serve them under different names
+        if settings.endpoints[shared.role]?.url == endpoint.url { continue }
+        throw ServiceError(
+          role: role,
+          what: """
+            it has another URL than the \(shared.role.rawValue), but the same model name, so \
+            their answers would be mixed. If the models differ, serve them under different \
+            names; otherwise give both the same URL
             """)
-        }
-        continue
       }
       do {
         let client = try budget.client(of: endpoint, as: role) {

@@ -35,9 +35,13 @@ extension Preparation {
     let examples = UserExamples(read.examples)
     let (every, others) = (examples.requests(of: .everyImage), examples.requests(of: .anyImage))
     if !others.isEmpty {
+      let subject =
+        others.count == 1
+        ? "1 example names no image, so it is"
+        : "\(others.count) examples name no image, so they are"
       log.notice(
         """
-        \(others.count) examples name no image, so they are asked about the images in \
+        \(subject) asked about the images in \
         \(settings.data.images). To train on text alone, give --images an empty folder
         """)
     }

@@ -95,7 +95,7 @@ struct PinnedInputsTests {
     #expect(String(describing: error).contains("it is a pipe"))
   }
 
-  @Test("gets a warning if it is a model's file in the Hugging Face cache")
+  @Test("is refused if it is a model's file in the Hugging Face cache")
   func damagedDownload() async throws {
     defer { cluster.remove() }
     let files = FileManager.default
@@ -104,15 +104,13 @@ struct PinnedInputsTests {
     try files.createDirectory(atPath: cluster.folder + "/blobs", withIntermediateDirectories: true)
     try files.moveItem(atPath: weights, toPath: blob)
     try files.createSymbolicLink(atPath: weights, withDestinationPath: blob)
-    func warns() async throws -> Bool {
-      try await start { try RunInputs($0) }.said.contains { $0.contains("damaged or edited") }
-    }
-    #expect(try await !warns())
+    _ = try await start { try RunInputs($0) }
 
     var bytes = try Data(contentsOf: URL(filePath: blob))
     bytes[bytes.count - 4] ^= 1
     try bytes.write(to: URL(filePath: blob))
-    #expect(try await warns())
+    let error = await #expect(throws: (any Error).self) { try await start { try RunInputs($0) } }
+    #expect(String(describing: error).contains("damaged or edited"))
   }
 
   @Test("skips its instructions if it is an image, and aborts if most images changed")

@@ -1,5 +1,6 @@
 import ClusterFixtures
 import Comd
+import ComdClients
 import ComdMessages
 import ComdPlatform
 import ComdSettings
@@ -153,6 +154,23 @@ struct ServedTeacherTests {
       }
     }
     #expect(try budget.ledger.totals()[.judge]?.usage.requests == 3)
+  }
+
+  @Test("refuses a judge that has the teacher's model name at another URL")
+  func sameName() throws {
+    let server = try ScriptedServer { _, _ in .json(completion("yes")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    var settings = try RunSettings.load(file: cluster.config)
+    let budget = Budget(settings.services, store: try RunStore(folder: cluster.folder + "/run"))
+    func services() throws -> ModelServices {
+      try ModelServices(settings.services, budget: budget, log: Logger(label: "test")) { _ in [] }
+    }
+    settings.endpoints[.judge] = settings.endpoints[.teacher]
+    _ = try services()
+    settings.endpoints[.judge]?.url += "/other"
+    #expect { try services() } throws: { "\($0)".hasPrefix("models.judge: it has another URL") }
   }
 
   @Test("starts even if the teacher spends the probe's one token on reasoning")

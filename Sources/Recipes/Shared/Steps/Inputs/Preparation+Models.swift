@@ -57,8 +57,7 @@ extension Preparation {
 
   /// Hashes the files of a model.
   ///
-  /// The Hugging Face cache names a large file after its SHA-256, so damage to it shows here. That
-  /// is only a warning, because the user may have edited the file on purpose.
+  /// The Hugging Face cache names a large file after its SHA-256, so damage to it shows here.
   private func manifest(ofModelFiles paths: [String]) throws -> ModelManifest {
     let manifest = try fileDigests.manifest(of: paths, in: folder) { [progress] in progress.add(1) }
     for path in paths {
@@ -67,11 +66,12 @@ extension Preparation {
         let expected = Digest(hex: file.lastPathComponent),
         try fileDigests.digest(ofFile: path) != expected
       else { continue }
-      log.warning(
-        """
-        \(path) has been damaged or edited since it was downloaded, and is used as it is. To \
-        download it again, delete \(file.path), and start a new run
-        """)
+      throw PreparationError.model(
+        path: path,
+        what: """
+          it has been damaged or edited since it was downloaded. To download it again, delete \
+          \(file.path). To use it as it is, copy the model's folder with `cp -rL`, and name the copy
+          """)
     }
     return manifest
   }

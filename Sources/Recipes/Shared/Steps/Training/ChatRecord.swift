@@ -42,7 +42,6 @@ package struct ChatRecord: Encodable {
   private static let placeholders = ["<image>", "<video>", "<audio>"]
 
   var type: String
-  var truncated: Bool
   var replayed: Bool
   /// Absent in a dataset without any image, which TRL would otherwise refuse for a text model.
   var images: [String]?
@@ -58,7 +57,6 @@ package struct ChatRecord: Encodable {
   package init(_ answered: AnsweredInstruction, isMultimodal: Bool, path: (Digest) -> String) {
     let turn = answered.turn.mapImages(path)
     type = answered.instruction.type.name
-    truncated = turn.isTruncated
     replayed = answered.isReplayed
     images = isMultimodal ? turn.images : nil
     prompt = turn.prompt.map { Entry($0, asText: !isMultimodal) }
