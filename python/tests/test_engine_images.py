@@ -59,6 +59,32 @@ class ImageTests(unittest.TestCase):
                     self.assertEqual(bool(encodings), is_repeated)
         self.assertEqual(os.listdir(self.cache["folder"]), [])
 
+    def answer(self, text, image):
+        request = {"messages": question(text, image), "max_tokens": 3}
+        return self.server.generate([request], IMAGES, [])
+
+    def test_a_later_question_about_an_image_gets_the_same_answer_without_the_encoder(self):
+        for family, folder in model_folders().items():
+            with self.subTest(family):
+                self.server.load(folder, "f32")
+                expected = self.answer("how many?", "first")
+                self.server.load(folder, "f32")
+                self.answer("what is it?", "first")
+                encodings = self.count_encodings()
+                self.assertEqual(self.answer("how many?", "first"), expected)
+                self.assertEqual(encodings, [])
+
+    def test_inference_forgets_the_least_recently_used_image(self):
+        self.server.load(model_folders()["smolvlm"], "f32")
+        self.answer("what?", "first")
+        cache = self.server.batcher.encoder.cache
+        cache.bytes_max = cache.size * 3 // 2
+        encodings = self.count_encodings()
+        for image in ("second", "second", "first"):
+            self.answer("what?", image)
+        self.assertEqual(len(encodings), 2)
+        self.assertLessEqual(cache.size, cache.bytes_max)
+
     def test_a_cached_encoder_gives_the_projector_the_gradient_of_a_whole_pass(self):
         for family in model_folders():
             with self.subTest(family):

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import torch
 
 from comd._engine import branches, devices, memory
-from comd._engine.cache import DiskCache
+from comd._engine.cache import Cache
 from comd._engine.errors import InsufficientMemoryError, SequenceError, notices
 from comd._engine.images import ImageSource
 from comd._engine.models import Model
@@ -47,7 +47,7 @@ class Batcher:
         model: Model,
         budget: float,
         on_progress: Callable[[], None],
-        cache: DiskCache | None = None,
+        cache: Cache | None = None,
     ) -> None:
         """`on_progress` is called whenever the device has done some work."""
         self.model = model

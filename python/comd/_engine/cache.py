@@ -1,10 +1,13 @@
-"""Keeps encoded images on disk, so that a training run encodes each one once."""
+"""Keeps encoded images: all of a training run on disk, and the latest of inference in memory."""
 
+import functools
 import os
 import pickle
 import shutil
 import tempfile
 import weakref
+from collections import OrderedDict
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from comd._engine.errors import notices
@@ -14,6 +17,35 @@ class CacheOptions(NamedTuple):
     folder: str
     # None for a quarter of the free disk space, as long as half of it stays free.
     bytes_max: int | None = None
+
+
+class MemoryCache:
+    """The most recently used openings of a model that is not trained.
+
+    A run asks about one image in several batches and phases, and so does a conversation.
+    """
+
+    def __init__(self, bytes_max: int = 256 << 20, count_max: int = 4096) -> None:
+        self.bytes_max = bytes_max
+        self.count_max = count_max
+        self.values: OrderedDict[str, tuple[Any, int]] = OrderedDict()
+        self.size = 0
+
+    def reader(self, key: str) -> Callable[[], Any] | None:
+        """A function that returns the value, even if that has been evicted by then."""
+        if key not in self.values:
+            return None
+        self.values.move_to_end(key)
+        opening, _ = self.values[key]
+        return lambda: opening
+
+    def add(self, key: str, value: Any) -> None:
+        size = len(key) + sum(level.nbytes for level in value.images.levels)
+        self.size += size - self.values.pop(key, (None, 0))[1]
+        self.values[key] = (value, size)
+        while self.size > self.bytes_max or len(self.values) > self.count_max:
+            _, (_, evicted) = self.values.popitem(last=False)
+            self.size -= evicted
 
 
 class DiskCache:
@@ -43,11 +75,11 @@ class DiskCache:
         except OSError as error:
             self.give_up(str(error))
 
-    def __contains__(self, key: str) -> bool:
-        return key in self.places
+    def reader(self, key: str) -> Callable[[], Any] | None:
+        """A function that returns the value, or None if there is no such value."""
+        return functools.partial(self.read, *self.places[key]) if key in self.places else None
 
-    def read(self, key: str) -> Any:
-        offset, size = self.places[key]
+    def read(self, offset: int, size: int) -> Any:
         return pickle.loads(os.pread(self.descriptor, size, offset))
 
     def add(self, key: str, value: Any) -> None:
@@ -71,3 +103,6 @@ class DiskCache:
     def give_up(self, reason: str) -> None:
         self.bytes_max = 0
         notices.warning(f"images that the feature cache lacks are encoded in every epoch: {reason}")
+
+
+Cache = DiskCache | MemoryCache

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import torch
 
-from comd._engine.cache import DiskCache
+from comd._engine.cache import Cache
 from comd._engine.errors import SequenceError, TooLongError, first_line
 from comd._engine.images import Files, ImageSource, decode
 from comd._engine.models import Model
@@ -67,7 +67,7 @@ class Encoded(NamedTuple):
 
 
 class SequenceEncoder:
-    def __init__(self, model: Model, chat: ChatFormat, cache: DiskCache | None) -> None:
+    def __init__(self, model: Model, chat: ChatFormat, cache: Cache | None) -> None:
         self.model = model
         self.chat = chat
         self.cache = cache
@@ -143,8 +143,8 @@ class SequenceEncoder:
         for key, prompt in prompts.items():
             if key in self.begun:
                 continue
-            if self.cache is not None and key in self.cache:
-                self.begun[key] = self.threads.submit(self.cache.read, key)
+            if self.cache is not None and (read := self.cache.reader(key)):
+                self.begun[key] = self.threads.submit(read)
             else:
                 unknown[key] = prompt
         files = source(sorted({name for prompt in unknown.values() for name in prompt.images}))

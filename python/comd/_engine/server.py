@@ -123,17 +123,18 @@ class Server:
         import torch
 
         from comd._engine.batches import Batcher
-        from comd._engine.cache import CacheOptions, DiskCache
+        from comd._engine.cache import CacheOptions, DiskCache, MemoryCache
         from comd._engine.models import Model, TrainingOptions
         from comd._engine.training import read_weights
 
         self.unload()
         options = None if training is None else TrainingOptions(**training)
         model = Model(Path(folder), self.device, precision, options)
+        if options is None:
+            self.batcher = Batcher(model, self.budget, self.on_progress, MemoryCache())
+            return {"parameters": []}
         features = None if cache is None else DiskCache(CacheOptions(**cache))
         self.batcher = Batcher(model, self.budget, self.on_progress, features)
-        if options is None:
-            return {"parameters": []}
         if options.gradient_checkpointing:
             model.enable_checkpointing()
         weights = read_weights(model)
