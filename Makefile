@@ -19,7 +19,7 @@ VENV := .build/venv
 RUFF := $(VENV)-lint/bin/ruff
 # Without the packages of that environment, the tests that need them are skipped. With them, the
 # tests share all cores, because most keep only one busy.
-PYTEST := $(VENV)-test/bin/python -m pytest -p no:cacheprovider -rfEs --durations=10
+PYTEST := $(VENV)-test/bin/python -m pytest -p no:cacheprovider --capture=no -rfEs --durations=10
 TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(PYTEST) -n $$(nproc) --dist worksteal || echo python3 -m unittest discover -v -s)
 # A package of its own. With the same flags and build folder, it reuses the compiled library.
 # It must not reuse the build plan that `make build` has left there, which lacks the example.

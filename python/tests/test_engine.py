@@ -188,6 +188,7 @@ class SimulatedDeviceTests(DeviceTests, unittest.TestCase):
             return sum(not each.is_upload for each in simulated_device.transfers)
 
         self.server.load(model_folders()["qwen2_5_vl"], "f32")
+        copies(1, 2)  # The image is encoded only the first time.
         self.assertEqual([copies(rows, 12) - copies(rows, 2) for rows in (1, 16)], [10, 10])
 
     def test_micro_batches_are_summed_on_the_device(self):

@@ -123,7 +123,13 @@ class RunTestCase(unittest.TestCase):
 class FamilyTests(RunTestCase):
     def test_other_families_are_trained_resumed_and_loaded_by_peft(self):
         # A limited student gets an image processor that comd has written.
-        resolutions = dict.fromkeys(tiny_models.FAMILIES, "auto") | {"qwen2_5_vl": 24}
+        self.train_families({"qwen2_5_vl": 24, "qwen3_5": "auto", "llava_1_5": "auto"})
+
+    @thorough
+    def test_so_are_the_remaining_families(self):
+        self.train_families({"gemma4": "auto", "lfm2_vl": "auto"})
+
+    def train_families(self, resolutions):
         runs = {
             family: self.new_run(
                 self.files / family,
@@ -150,7 +156,8 @@ class FamilyTests(RunTestCase):
                 self.assertLess(tuning["loss_last"], tuning["loss_first"])
                 self.assert_peft_agrees(run)
                 self.assert_vllm_takes(run.dir / "student")
-        self.assert_merged_model_agrees(runs["qwen3_5"])
+                if family == "qwen3_5":
+                    self.assert_merged_model_agrees(run)
 
     def assert_vllm_takes(self, adapter):
         """The rules of vllm/lora/peft_helper.py and utils.py, and its default limit on the rank."""
