@@ -27,7 +27,7 @@ package struct RootCommand: AsyncParsableCommand {
 
       Run competitive distillation, with a judge and an augmentor, on one machine or many:
         comd init --dir cluster --workers 2
-        comd run --config cluster/cluster.yaml --dir runs/first --workers 2 --iterations 3
+        comd run --config cluster/cluster.yaml --workers 2 --iterations 3
 
       Exit codes: 0 success; 1 failure; 2 invalid usage or config; 3 the coordinator rejected \
       this worker; 130 interrupted (rerun the command to resume).
