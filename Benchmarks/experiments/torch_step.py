@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times the PyTorch engine's forward and backward pass beside a plain PEFT loop, on the CPU.
 
-DATASET is the folder that `comd export --answers` has written. A sample is an image with its
+DATASET is the folder that `comd export --answers` has written. A sample is an image with 15
 answers, and the plain loop has a row for each answer. The two alternate on each sample, with the
 same adapters on SmolVLM-256M with one tile. Run it in a Python that has `comd[torch]`.
 """
@@ -29,7 +29,7 @@ import launcher  # noqa: E402
 from comd._engine import images, server  # noqa: E402
 
 STUDENT = "HuggingFaceTB/SmolVLM-256M-Instruct"
-ANSWERS_MAX = 15  # in a sample of a default run
+ANSWERS = 15  # in most samples of a default run
 RANK, ALPHA = 16, 32
 
 Sample = list[dict[str, Any]]
@@ -47,9 +47,10 @@ def read_samples(dataset: pathlib.Path, count: int) -> tuple[list[Sample], dict[
                 part["image"] = part.pop("path")
         answer = line["completion"][0]["content"][0]["text"]
         by_image[line["images"][0]].append({"messages": line["prompt"], "answer": answer})
-    names = random.Random(0).sample(sorted(by_image), count)
+    full = sorted(name for name, answers in by_image.items() if len(answers) >= ANSWERS)
+    names = random.Random(0).sample(full, count)
     files = {name: base64.b64encode((dataset / name).read_bytes()).decode() for name in names}
-    return [by_image[name][:ANSWERS_MAX] for name in names], files
+    return [by_image[name][:ANSWERS] for name in names], files
 
 
 def engine_step(model: str, files: dict[str, str], cache: str) -> Step:
@@ -104,7 +105,7 @@ def compare(steps: dict[str, Step], samples: list[Sample]) -> None:
             start = time.perf_counter()
             step(sample)
             seconds[name] = round(time.perf_counter() - start, 2)
-        print(json.dumps({"answers": len(sample)} | seconds), flush=True)
+        print(json.dumps(seconds), flush=True)
         rounds.append(seconds)
     for name in sorted(steps.keys() - {"engine"}):
         ratios = [seconds[name] / seconds["engine"] for seconds in rounds]
