@@ -20,7 +20,7 @@ RUFF := $(VENV)-lint/bin/ruff
 # Without the packages of that environment, the tests that need them are skipped. With them, the
 # tests share all cores, because most keep only one busy.
 PYTEST := $(VENV)-test/bin/python -m pytest -p no:cacheprovider --capture=no -rfEs --durations=10
-TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(PYTEST) -n $$(nproc) --dist worksteal || echo python3 -m unittest discover -v -s)
+TEST_PYTHON = $$(test -e $(VENV)-test/bin/pytest && echo $(PYTEST) -n $$(nproc) --dist worksteal || echo python3 -m unittest discover -v -s)
 # A package of its own. With the same flags and build folder, it reuses the compiled library.
 # It must not reuse the build plan that `make build` has left there, which lacks the example.
 BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build --disable-build-manifest-caching

@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import pickle
+import re
 import subprocess
 import threading
 import urllib.parse
@@ -51,12 +52,14 @@ def server_backend(path: str, options: LoadOptions) -> ServerBackend:
 
 
 def secret_option(options: LoadOptions) -> str | None:
-    """The option that has an API key itself, or a URL with a login or a query."""
+    """The option that has an API key itself, or a URL that may have one."""
     key = options.get("teacher_api_key")
     if key and not key.startswith(("env:", "file:")):
         return "teacher_api_key"
     url = urllib.parse.urlsplit(os.fspath(options.get("fallback") or ""))
-    return "fallback" if url.netloc and (url.username or url.query) else None
+    # The components that the program hides in its messages: long ones, and those like `a1b2c3d4e5`.
+    has_key = re.search(r"[^/]{16}|/(?=[^/]*\d)[^/]{10}", url.path)
+    return "fallback" if url.netloc and ("@" in url.netloc or url.query or has_key) else None
 
 
 class Source(NamedTuple):

@@ -81,7 +81,11 @@ class StudentTests(unittest.TestCase):
     def test_a_student_with_a_secret_is_not_pickled(self):
         url = "http://127.0.0.1:1/v1"
         common = {"teacher_model": "m", "agreement": 0.5, "threads": 1}
-        for options in [{"fallback": url, "teacher_api_key": "sk-1"}, {"fallback": url + "?key=1"}]:
+        urls = [url + "?key=1", url.replace("//", "//:word@"), url.replace("v1", "a1b2c3d4e5/v1")]
+        for options in [
+            {"fallback": url, "teacher_api_key": "k"},
+            *({"fallback": u} for u in urls),
+        ]:
             with (
                 comd.load(self.model, **common, **options) as student,
                 self.assertRaisesRegex(pickle.PicklingError, "env:NAME"),

@@ -88,7 +88,10 @@ package struct AnswerExport {
       file: file, answers: kept.count, images: paths.count,
       unfiltered: unfiltered.count { hasImages($0) && !$0.isTruncated }, truncated: truncated.count,
       replayed: kept.count(where: \.isReplayed), skipped: all.count - kept.count - truncated.count)
-    warn(of: summary, placeholders: kept.count(where: ChatRecord.hasPlaceholder))
+    // Replay asks only for the beginnings of long answers.
+    warn(
+      of: summary, cutOff: truncated.count { !$0.isReplayed },
+      placeholders: kept.count(where: ChatRecord.hasPlaceholder))
     return summary
   }
 
@@ -152,15 +155,15 @@ package struct AnswerExport {
     return name
   }
 
-  private func warn(of summary: Summary, placeholders: Int) {
+  private func warn(of summary: Summary, cutOff: Int, placeholders: Int) {
     if summary.unfiltered > 0 {
       reporter.warning(
         "\(summary.unfiltered) of the answers are unfiltered, and may include refusals: their "
           + "fine-tuning has not begun, or an earlier version of comd has run it")
     }
-    if summary.truncated > 0 {
+    if cutOff > 0 {
       reporter.warning(
-        "\(summary.truncated) answers were cut off at the token limit, so they are in "
+        "\(cutOff) answers were cut off at the token limit, so they are in "
           + "\(Self.truncatedName), and not in \(Self.answersName)")
     }
     if placeholders > 0 {
